@@ -1,6 +1,5 @@
 """Continues `studio_scenario` with the parts that release 0.3.0 added, and leaves their work half-finished."""
 
-from tests.compat import interface
 from tests.compat.studio_scenario import stop, wait_until_suspended
 from tests.workspace_image import environ_for
 
@@ -9,12 +8,6 @@ KINDS = "kind IN ('post', 'quote', 'notify', 'statement', 'chat', 'loan', 'trans
 
 
 def play(site):
-    """Runs the scenario, and returns the interface facts that it saw."""
-    facts = set()
-
-    def command(name, *args):
-        facts.update(interface.json_facts(f"json rota {name}", site.json(*name.split(), *args)))
-
     site.call("bank.py", "add_work")
     worker = start_worker(site, "bank", "--queue", "default", **RECORDING)
     site.wait_until(f"count(DISTINCT kind) = 3 FROM rota.ended_jobs WHERE state = 'done' AND {KINDS}")
@@ -24,15 +17,14 @@ def play(site):
     stop(worker)
 
     site.call("bank.py", "add_late_work")
-    command("jobs send", "--key", "chat:zoë", "say", "unread")
-    command("jobs cancel", *site.job_ids("kind = 'transfer'"))
-    command("jobs show", *site.job_ids(KINDS))
-    command("jobs why", site.job_ids("kind = 'post'")[-1])
-    command("schedules pause", "yearly")
-    command("schedules list")
-    command("limit", "notify", "--fleet-limit", "3", "--rate", "100/m")
-    command("limit")
-    return facts
+    site.json("jobs", "send", "--key", "chat:zoë", "say", "unread")
+    site.json("jobs", "cancel", *site.job_ids("kind = 'transfer'"))
+    site.json("jobs", "show", *site.job_ids(KINDS))
+    site.json("jobs", "why", site.job_ids("kind = 'post'")[-1])
+    site.json("schedules", "pause", "yearly")
+    site.json("schedules", "list")
+    site.json("limit", "notify", "--fleet-limit", "3", "--rate", "100/m")
+    site.json("limit")
 
 
 def start_workspace_worker(site, **environ):

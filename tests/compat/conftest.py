@@ -1,53 +1,25 @@
-"""The fixtures for tests that run on several releases. See `releases.py`."""
+"""The fixture for tests that run the code of a release."""
 
-import functools
 from contextlib import ExitStack
 
 import pytest
-from psycopg.conninfo import conninfo_to_dict
 
-from tests.compat.deployment import source_of
-from tests.compat.releases import CURRENT, Site
-from tests.integration.programs import run_rota
+from tests.compat.deployment import CURRENT, environ_of
+from tests.integration.sites import Site
 
 
 @pytest.fixture
-def release(request):
-    """The version that the test runs on."""
-    return getattr(request, "param", CURRENT)
+def site_of(default_server, tmp_path):
+    """Returns a function that creates a site with the code and the schema of a release."""
+    with ExitStack() as stack:
 
-
-@pytest.fixture(scope="session")
-def environ_of():
-    """Returns the variables with which a process runs a release: `site.worker(**environ_of("0.4.0"))`."""
-
-    def environ(version):
-        return {} if version == CURRENT else {"PYTHONPATH": str(source_of(version))}
-
-    return environ
-
-
-@pytest.fixture(scope="session")
-def template_of(default_server, environ_of, fast_place):
-    """Returns the name of a database with the schema of a release."""
-    with ExitStack() as databases:
-
-        @functools.cache
-        def template(version):
-            if version == CURRENT:
-                return default_server.template()
-            dsn = databases.enter_context(default_server.database())
-            done = run_rota(["migrate", "up"], folder=fast_place, environ={"ROTA_DSN": dsn, **environ_of(version)})
+        def create(release):
+            template = default_server.template() if release == CURRENT else "template0"
+            dsn = stack.enter_context(default_server.database(template=template))
+            folder = tmp_path / f"site-{len(list(tmp_path.iterdir()))}"
+            site = stack.enter_context(Site(folder, dsn, environ_of(release)))
+            done = site.rota("migrate", "up")
             assert done.status == 0, done.err
-            return conninfo_to_dict(dsn)["dbname"]
+            return site
 
-        yield template
-
-
-@pytest.fixture
-def site(release, default_server, template_of, environ_of, tmp_path):
-    with (
-        default_server.database(template=template_of(release)) as dsn,
-        Site(tmp_path / "site", dsn, environ_of(release)) as site,
-    ):
-        yield site
+        yield create

@@ -19,13 +19,15 @@ HERE = Path(__file__).parent
 VERSIONS = tuple(sorted((file.parent.name for file in HERE.glob("*/database.sql")), key=Version))
 """The recorded releases. The last one is missing from `RELEASES` while it is the version of this checkout."""
 NEXT = HERE / "next"
-"""The programs and settings of the coming release, which its recording moves to its folder."""
+"""The programs of the coming release, which its recording moves to its folder."""
 RELEASE = HERE / VERSIONS[0]
 SOURCES = HERE.parents[1] / "build" / "releases"
 """All tests share the extracted releases, because compiling one takes several seconds."""
+CURRENT = "current"
+"""This checkout, in place of a version."""
 TOKEN = "token-of-the-compatibility-tests"
 
-on_both_releases = pytest.mark.parametrize("worker", ["current", pytest.param(LAST_RELEASE, marks=pytest.mark.ci)])
+on_both_releases = pytest.mark.parametrize("worker", [CURRENT, pytest.param(LAST_RELEASE, marks=pytest.mark.ci)])
 """Repeats a test with a worker of the last release, which must understand the rows that an upgrade has converted."""
 
 
@@ -117,6 +119,31 @@ def restore(version, folder, dsn):
     for path in folder.rglob("*"):
         path.chmod(0o700 if path.is_dir() else 0o600)  # git does not keep the modes
     return Deployment(folder, dsn)
+
+
+def each_release(*, since):
+    """Runs a test with each `release` from this one on: with the last one in CI, and with the others in the soak."""
+    earlier = [each for each in RELEASES if Version(since) <= Version(each) < Version(LAST_RELEASE)]
+    cases = [pytest.param(each, marks=pytest.mark.soak) for each in earlier]
+    return pytest.mark.parametrize("release", [*cases, pytest.param(LAST_RELEASE, marks=pytest.mark.ci)])
+
+
+def environ_of(version):
+    """Returns the variables with which a process runs a release: `site.worker(**environ_of("0.7.0"))`."""
+    return {} if version == CURRENT else {"PYTHONPATH": str(source_of(version))}
+
+
+def use_release(site, version):
+    """Makes the processes that a site starts from now on run a release."""
+    site.environ.pop("PYTHONPATH", None)
+    site.environ |= environ_of(version)
+
+
+def upgrade(site):
+    """Runs `rota migrate up` with this checkout, which the site's next processes run too."""
+    use_release(site, CURRENT)
+    done = site.rota("migrate", "up")
+    assert done.status == 0, done.err
 
 
 def source_of(version):

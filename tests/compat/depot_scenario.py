@@ -1,6 +1,5 @@
 """Continues `bank_scenario` with the parts that release 0.4.0 added, and leaves their work half-finished."""
 
-from tests.compat import interface
 from tests.compat.studio_scenario import stop, wait_until_suspended
 
 RECORDING = {"DEPOT_RECORDING": "1"}
@@ -8,13 +7,7 @@ KINDS = "kind IN ('ship', 'count_stock', 'label', 'orders.note')"
 
 
 def play(site):
-    """Runs the scenario, and returns the interface facts that it saw."""
-    facts = set()
-
-    def command(name, *args):
-        facts.update(interface.json_facts(f"json rota {name}", site.json(*name.split(), *args)))
-
-    command("pause", "--queue", "returns", "--note", "stocktaking")
+    site.json("pause", "--queue", "returns", "--note", "stocktaking")
     site.call("depot.py", "add_work")
     site.call("orders.py", "add_work")
     workers = start_workers(site, "orders", **RECORDING)
@@ -26,11 +19,10 @@ def play(site):
         stop(worker)
 
     site.call("orders.py", "revoke")
-    command("jobs show", *site.job_ids(KINDS))
-    command("keys limit", "carrier", "--concurrency", "2")
+    site.json("jobs", "show", *site.job_ids(KINDS))
+    site.json("keys", "limit", "carrier", "--concurrency", "2")
     for name in ("keys list", "pause", "top"):
-        command(name)
-    return facts
+        site.json(*name.split())
 
 
 def start_workers(site, celery_queues, **environ):

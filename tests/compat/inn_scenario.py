@@ -1,6 +1,5 @@
 """Continues `mill_scenario` with the failed jobs whose retries release 0.7.0 plans, and with a refused call."""
 
-from tests.compat import interface
 from tests.compat.studio_scenario import stop
 
 KINDS = "kind IN ('stay', 'repay', 'welcome', 'set_price', 'inspect_rooms', 'wash', 'wake', 'host_party')"
@@ -9,12 +8,6 @@ POSTPONED = "cancelled queued\n1 1\n0 0"
 
 
 def play(site):
-    """Runs the scenario, and returns the interface facts that it saw."""
-    facts = set()
-
-    def command(name, *args):
-        facts.update(interface.json_facts(f"json rota {name}", site.json(*name.split(), *args)))
-
     site.call("inn.py", "add_work")
     server = start_exec_server(site, "no-such-washer")
     worker = start_worker(site, INN_RECORDING="1")
@@ -22,17 +15,16 @@ def play(site):
     site.call("inn.py", "raise_price")
     site.wait_until("count(*) = 2 FROM rota.ended_jobs WHERE kind = 'set_price'")
     site.wait_until("count(refused_at) = 1 FROM rota.failing_machines WHERE service = 'wash'")
-    command("slots")
+    site.json("slots")
     for program in (worker, server):
         stop(program)
 
     failed = site.sql(f"SELECT kind FROM rota.jobs WHERE state = 'failed' AND {KINDS} ORDER BY kind")
     assert failed == [("inspect_rooms",), ("set_price",), ("stay",), ("wash",)]
     assert site.call("inn.py", "postpone_call") == POSTPONED
-    command("jobs show", *site.job_ids(KINDS))
-    command("jobs retry", *site.job_ids("kind = 'stay'"), "--restart", "--dependents", "--dry-run")
-    command("jobs retry", "--failed", "--queue", "inn", "--dry-run")
-    return facts
+    site.json("jobs", "show", *site.job_ids(KINDS))
+    site.json("jobs", "retry", *site.job_ids("kind = 'stay'"), "--restart", "--dependents", "--dry-run")
+    site.json("jobs", "retry", "--failed", "--queue", "inn", "--dry-run")
 
 
 def start_exec_server(site, program):

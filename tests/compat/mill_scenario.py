@@ -1,14 +1,12 @@
 """Continues `club_scenario` with the resting machines, labels, warnings and bindings that release 0.6.0 added."""
 
 from rota.io.net.loopback import free_port
-from tests.compat import interface
 from tests.compat.studio_scenario import stop, wait_until_suspended
 
 KINDS = "kind IN ('grind', 'harvest', 'sift', 'bakery.bake')"
 
 
 def play(site):
-    """Runs the scenario, and returns the interface facts that it saw."""
     site.call("bakery.py", "bind")
     site.call("bakery.py", "send")
     site.call("mill.py", "add_work")
@@ -29,7 +27,7 @@ def play(site):
     site.wait_until("count(*) = 1 FROM rota.failing_machines WHERE service = 'grind' AND resting_since IS NOT NULL")
     for program in (worker, sound):
         stop(program)
-    return interface.json_facts("json rota jobs show", site.json("jobs", "show", "--logs", *site.job_ids(KINDS)))
+    site.json("jobs", "show", "--logs", *site.job_ids(KINDS))
 
 
 def start_exec_server(site, command):

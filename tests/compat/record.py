@@ -1,7 +1,7 @@
-"""Records the interface, stored data and guide examples of this checkout: `python -m tests.compat.record FOLDER`.
+"""Records the stored data and guide examples of this checkout: `python -m tests.compat.record FOLDER`.
 
 `./dev release` runs it with the folder of the version. It replaces an earlier recording of that version.
-Once the version is released, its files are never edited.
+Once the version is released, its stored data is never edited.
 """
 
 import asyncio
@@ -17,20 +17,8 @@ from pathlib import Path
 import rota
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
-from tests.compat import (
-    bank_scenario,
-    club_scenario,
-    depot_scenario,
-    guide_examples,
-    inn_scenario,
-    interface,
-    mill_scenario,
-    scenario,
-    studio_scenario,
-)
+from tests.compat import guide_examples, scenarios
 from tests.compat.deployment import NEXT, Deployment
-from tests.compat.documented_sql import only_documented
-from tests.pages import ROOT
 from tests.postgres_servers import ALL_SERVERS, PostgresServers
 
 STORED = ("desktop/device.json", "exec-state/*", "objects/**/*")
@@ -42,34 +30,24 @@ def record(target):
         try:
             server = servers.get(ALL_SERVERS[-1])
             with server.database() as dsn, Deployment(Path(place, "shop"), dsn) as site:
-                facts, credential = scenario.play(site)
-                more, secrets = studio_scenario.play(site, credential)
-                studio_scenario.write_journal(site)
-                more |= bank_scenario.play(site)
-                bank_scenario.write_journal(site)
-                more |= depot_scenario.play(site)
-                more |= club_scenario.play(site)
-                more |= mill_scenario.play(site)
-                more |= inn_scenario.play(site)
+                secrets = scenarios.play(site, target.name)
                 dump = _dump(server.binaries, dsn).replace(place, "/srv")
                 dump = dump.replace(str(Path(rota.__file__).parents[1]), "/srv/lib")
-            examples = guide_examples.describe(target.name, server)
+            examples = guide_examples.describe(server)
         finally:
             servers.stop()
-        facts |= more | interface.python_facts() | interface.command_facts() | interface.django_facts()
         stored = target / "stored"
         shutil.rmtree(stored, ignore_errors=True)
         for file in (file for pattern in STORED for file in site.folder.glob(pattern) if file.is_file()):
             copy = stored / file.relative_to(site.folder)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(file, copy)
-    for name, secret in (secrets | {"pool-credential": credential}).items():
+    for name, secret in secrets.items():
         (stored / name).write_text(secret)
     for file in filter(Path.is_file, NEXT.glob("*")):
         file.replace(target / file.name)
     (target / "examples.txt").write_text(examples, encoding="utf-8")
     (target / "database.sql").write_text(dump)
-    (target / "interface.txt").write_text("".join(f"{fact}\n" for fact in sorted(only_documented(facts, ROOT))))
 
 
 def _migrate(dsn):

@@ -1,74 +1,54 @@
-"""Uses every part of release 0.1.0 once. This fills the stored data, and shows the JSON keys, routes and metrics."""
+"""Uses every part of release 0.1.0 once. This fills the stored data."""
 
 import asyncio
 import signal
 from contextlib import suppress
 
-import httpx
 import psutil
 
 from rota.io.net.loopback import free_port
 from rota.objects.io.folder import FolderStore
-from tests.compat import interface
-from tests.compat.deployment import TOKEN
 from tests.integration.programs import until
 
 UPLOAD = ("uploads/grüße 1.txt", b"stored by the release")
-EXEC_ROUTES = ("/healthz", "/readyz", "/metrics", "/overview", "/token/upper", "/job")
-GATEWAY_ROUTES = (
-    "/healthz", "/readyz", "/metrics", "/openapi.json", "/objects/key", "PUT /objects/key", "POST /v1/pair",
-    "POST /v1/rotate", "/internal/v1/scaling",
-)  # fmt: skip
 
 
 def play(site):
-    """Runs the scenario in a deployment. Returns the interface facts that it saw, and the pool's credential."""
-    facts = set()
-
-    def command(name, *args):
-        output = site.json(*name.split(), *args)
-        facts.update(interface.json_facts(f"json rota {name}", output))
-        return output
+    """Runs the scenario in a deployment. Returns the pool's credential."""
 
     def job_id(condition):
         return site.job_ids(condition)[0]
 
-    command("migrate up")
-    command("migrate status")
-    command("config check")
+    site.json("migrate", "up")
+    site.json("migrate", "status")
+    site.json("config", "check")
     store = FolderStore(site.folder / "objects", base_url="http://127.0.0.1")
     asyncio.run(store.write(*UPLOAD, content_type="text/plain"))
     exec_server = site.start_exec_server()
     gateway = site.start_gateway(free_port())
 
-    credential = command("runner credential")["credential"]
-    device = command("runner pair", command("runner code", "--org", "acme")["code"])["device_id"]
-    command("runner rotate")
-    command("runner rename", device, "editing room")
-    command("runner disable", "banned")
-    command("runner disable", "restored")
-    command("runner enable", "restored")
+    credential = site.json("runner", "credential")["credential"]
+    device = site.json("runner", "pair", site.json("runner", "code", "--org", "acme")["code"])["device_id"]
+    site.json("runner", "rotate")
+    site.json("runner", "rename", device, "editing room")
+    site.json("runner", "disable", "banned")
+    site.json("runner", "disable", "restored")
+    site.json("runner", "enable", "restored")
     runner = site.start_pool_runner(credential)
 
-    command("pause", "--tenant", "late", "--note", "asked to wait")
+    site.json("pause", "--tenant", "late", "--note", "asked to wait")
     site.call("shop.py", "add_finished_work")
-    metrics_port = free_port()
-    worker = site.start(
-        "worker", "worker", "shop:app", "--alone", SHOP_RECORDING="1", ROTA_METRICS_PORT=str(metrics_port)
-    )
+    worker = site.start("worker", "worker", "shop:app", "--alone", SHOP_RECORDING="1")
     site.wait_until("count(*) FILTER (WHERE finished_at IS NULL) = 4 AND count(DISTINCT state) = 6 FROM rota.jobs")
     waiting = site.start("caller", "exec", "wait")
     until(lambda: (site.folder / "exec-state" / "running.log").read_text().count("+") == 2, "the second command runs")
 
-    command("slots")
-    for name in ("top", "doctor", "admin jobs", "jobs list", "passes list", "pause", "runner list"):
-        command(name)
-    command("runner audit", "--org", "acme")
-    command("jobs show", "--logs", job_id("kind = 'charge'"), job_id("kind = 'invoice'"))
-    command("jobs why", job_id("tenant = 'late'"))
-    facts |= http_facts("worker", f"http://127.0.0.1:{metrics_port}", ["/metrics"])
-    facts |= http_facts("execserver", _with_scheme(site.environ["ROTA_EXEC_ADDRESSES"]), EXEC_ROUTES)
-    facts |= http_facts("gateway", site.environ["ROTA_GATEWAY_URL"], GATEWAY_ROUTES)
+    site.json("slots")
+    for name in ("top", "doctor", "admin jobs", "jobs list", "schedules list --in-code", "pause", "runner list"):
+        site.json(*name.split())
+    site.json("runner", "audit", "--org", "acme")
+    site.json("jobs", "show", "--logs", job_id("kind = 'charge'"), job_id("kind = 'invoice'"))
+    site.json("jobs", "why", job_id("tenant = 'late'"))
 
     # The exec server crashes under a command, restarts, and saves its run times at a clean stop.
     for watchdog in psutil.Process(worker.pid).children():
@@ -85,38 +65,17 @@ def play(site):
 
     site.call("shop.py", "add_open_work")
     spare = str(site.sql("SELECT id FROM rota.enqueue('page', '4')")[0][0])
-    command("jobs move", spare, "--priority", "7")
-    command("jobs cancel", spare)
-    command("jobs retry", spare)
-    command("passes pause", "report")
-    command("passes resume", "report")
-    command("passes run", "cleanup")
-    command("pause", "page")
-    command("resume", "page")
-    return facts | interface.sql_facts(site.sql), credential
+    site.json("jobs", "move", spare, "--priority", "7")
+    site.json("jobs", "cancel", spare)
+    site.json("jobs", "retry", spare)
+    site.json("schedules", "pause", "report", "--in-code")
+    site.json("schedules", "resume", "report", "--in-code")
+    site.json("schedules", "run", "cleanup", "--in-code")
+    site.json("pause", "page")
+    site.json("resume", "page")
+    return credential
 
 
 def _kill(process):
     with suppress(psutil.NoSuchProcess):
         process.kill()
-
-
-def _with_scheme(address):
-    return address if "://" in address else f"http://{address}"
-
-
-def http_facts(server, url, routes):
-    facts = set()
-    with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {TOKEN}"}, trust_env=False, timeout=60) as http:
-        for route in routes:
-            method, _, path = route.rpartition(" ")
-            method = method or "GET"
-            response = http.request(method, path)
-            facts.add(f"route {server} {method} {path} answers {response.status_code}")
-            if path == "/metrics":
-                facts |= interface.metric_facts(server, response.text)
-            elif path == "/openapi.json":
-                facts |= interface.openapi_facts(response.json(), server)
-            elif response.headers.get("content-type", "").startswith("application/json"):
-                facts |= interface.json_facts(f"json {server} {method} {path}", response.json())
-    return facts

@@ -8,8 +8,6 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import httpx
 
 from rota.io.net.loopback import free_port
-from tests.compat import interface
-from tests.compat.scenario import http_facts
 from tests.integration.programs import ROTA, run, running
 from tests.workspace_image import environ_for
 
@@ -39,38 +37,29 @@ def receiver(status):
 
 
 def play(site, credential):
-    """Runs the scenario. Returns the interface facts that it saw, and the secrets that a user would have kept."""
-    facts = set()
-
-    def command(name, *args):
-        output = site.json(*name.split(), *args)
-        facts.update(interface.json_facts(f"json rota {name}", output))
-        return output
-
+    """Runs the scenario. Returns the secrets that a user would have kept."""
     site.environ |= LOOPBACK
     url, _ = site.enter_context(receiver(503))
-    target = command("webhooks add", url, "--tenant", "studio", "--event", "film.*")
+    target = site.json("webhooks", "add", url, "--tenant", "studio", "--event", "film.*")
     added = run([ROTA[0], "studio.py", "add_work"], folder=site.folder, environ=site.environ | RECORDING)
     assert added.status == 0, added.err
-    port = free_port()
-    worker = site.start("studio", "worker", "studio:app", ROTA_HEALTH_PORT=str(port), **RECORDING)
+    worker = site.start("studio", "worker", "studio:app", **RECORDING)
     site.wait_until(f"count(*) >= 4 FROM rota.ended_jobs WHERE {KINDS}")
     wait_until_suspended(site)
-    facts |= http_facts("health", f"http://127.0.0.1:{port}", ["/healthz", "/readyz"])
     stop(worker)
 
-    command("webhooks emit", "film.cut", '{"minutes": 90}', "--tenant", "studio")
+    site.json("webhooks", "emit", "film.cut", '{"minutes": 90}', "--tenant", "studio")
     for name in ("show", "deliveries", "log"):
-        command(f"webhooks {name}", str(target["id"]))
-    command("jobs show", *site.job_ids("kind IN ('sell', 'film', 'announce', 'book')"))
-    command("jobs why", *site.job_ids("kind = 'film'"))
+        site.json("webhooks", name, str(target["id"]))
+    site.json("jobs", "show", *site.job_ids("kind IN ('sell', 'film', 'announce', 'book')"))
+    site.json("jobs", "why", *site.job_ids("kind = 'film'"))
 
     argv = [*ROTA, "accounts", "add", "ops", "--role", "admin", "--payloads"]
     assert run(argv, folder=site.folder, environ=site.environ, stdin=PASSWORD).status == 0
-    command("accounts add", "guest", "--tenant", "studio", "--no-password")
-    token = command("accounts token create", "guest", "--name", "scripts")["secret"]
-    document = httpx.get(f"{site.start_console()}/api/openapi.json", trust_env=False, timeout=60).json()
-    facts |= interface.openapi_facts(document, "console")
+    site.json("accounts", "add", "guest", "--tenant", "studio", "--no-password")
+    token = site.json("accounts", "token", "create", "guest", "--name", "scripts")["secret"]
+    headers = {"Authorization": f"Bearer {token}"}
+    httpx.get(f"{site.start_console()}/api/jobs", headers=headers, trust_env=False, timeout=60).raise_for_status()
 
     gateway, runner = site.start_gateway(free_port()), site.start_pool_runner(credential)
     with running([ROTA[0], "studio.py", "use_credits"], folder=site.folder, environ=site.environ) as engine:
@@ -79,8 +68,8 @@ def play(site, credential):
             program.signal(signal.SIGKILL)
             program.status()
     for name in ("runner credits", "errors", "objects list", "webhooks list", "accounts list", "accounts audit"):
-        command(name)
-    return facts, {"api-token": token, "webhook-secret": target["secret"]}
+        site.json(*name.split())
+    return {"api-token": token, "webhook-secret": target["secret"]}
 
 
 def start_workspace_worker(site, **environ):

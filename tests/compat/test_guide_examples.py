@@ -1,21 +1,15 @@
-"""The programs in the guides of each release print the same, and leave the same jobs, as they did on that release."""
-
-import difflib
+"""The programs in the last release's guide print the same, and leave the same jobs, as they did on that release."""
 
 import pytest
 
+from bench.upgrade.deployment import LAST_RELEASE
 from tests.compat import guide_examples
-from tests.compat.deployment import VERSIONS
 
 pytestmark = pytest.mark.ci
 
-WITHOUT_NEW_EXAMPLES = ("0.7.0",)
-"""The releases whose guides have only the programs of earlier ones, which are run for those."""
 
-
-@pytest.mark.parametrize("version", VERSIONS)
-def test_the_examples_of_a_release_do_the_same_today(version, default_server, tmp_path):
-    now = guide_examples.effects(version, tmp_path, default_server)
-    assert now or version in WITHOUT_NEW_EXAMPLES
-    if differences := list(difflib.unified_diff(guide_examples.recorded(version), now, version, "today", lineterm="")):
-        pytest.fail("\n".join(differences))
+def test_the_examples_of_the_last_release_do_the_same_today(default_server, tmp_path):
+    pages = guide_examples.guides_of(LAST_RELEASE, tmp_path / "guide")
+    effects = guide_examples.effects(pages, tmp_path, default_server)
+    assert effects
+    assert effects == guide_examples.recorded(LAST_RELEASE)

@@ -5,7 +5,7 @@ import json
 import psycopg
 import pytest
 
-from tests.compat.deployment import on_both_releases, restore
+from tests.compat.deployment import environ_of, on_both_releases, restore
 from tests.compat.depot_scenario import start_workers
 
 
@@ -17,7 +17,7 @@ def site(tmp_path, dsn):
 
 
 @on_both_releases
-def test_open_work_continues(site, environ_of, worker):
+def test_open_work_continues(site, worker):
     for job in site.job_ids("kind IN ('ship', 'count_stock')"):
         site.json("jobs", "signal", job, "pickup")
     start_workers(site, "orders,later", **environ_of(worker))

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from tests.compat.bank_scenario import KINDS, start_worker, start_workspace_worker
-from tests.compat.deployment import on_both_releases, restore
+from tests.compat.deployment import environ_of, on_both_releases, restore
 
 
 @pytest.fixture
@@ -27,7 +27,7 @@ def stream(site, kind):
 
 
 @on_both_releases
-def test_open_work_continues_under_its_stored_conditions(site, environ_of, worker):
+def test_open_work_continues_under_its_stored_conditions(site, worker):
     (loan,) = site.job_ids("kind = 'loan'")
     for name in ("offer", "discount", "signature"):  # the first two have lost their races
         site.json("jobs", "signal", loan, name, "7")

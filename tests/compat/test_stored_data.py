@@ -4,9 +4,11 @@ import signal
 
 import pytest
 
+import rota
+from bench.upgrade.deployment import LAST_RELEASE, RELEASES
 from rota.io.net.loopback import free_port
 from tests.compat import bank_scenario, club_scenario, depot_scenario, inn_scenario, mill_scenario
-from tests.compat.deployment import VERSIONS, restore
+from tests.compat.deployment import HERE, VERSIONS, restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS
 
@@ -15,6 +17,11 @@ from tests.compat.studio_scenario import KINDS
 def site(request, tmp_path, dsn):
     with restore(request.param, tmp_path / "shop", dsn) as deployment:
         yield deployment
+
+
+def test_each_release_has_its_data_and_only_the_last_one_its_examples():
+    assert list(RELEASES) == [version for version in VERSIONS if version != rota.__version__]
+    assert [version for version in RELEASES if (HERE / version / "examples.txt").exists()] == [LAST_RELEASE]
 
 
 def test_an_upgrade_keeps_every_row(site):
@@ -58,7 +65,7 @@ def assert_shows_jobs_history_schedules_pauses_and_devices(site):
     assert [(line["event"], line["fields"]) for line in invoices[1]["logs"]] == [("invoice written", {"number": 1})]
     assert (invoices[2]["parent_id"], invoices[2]["priority"]) == (invoices[1]["id"], 5)
 
-    assert [each["name"] for each in site.json("passes", "list")] == ["cleanup", "report"]
+    assert [each["name"] for each in site.json("schedules", "list", "--in-code")] == ["cleanup", "report"]
     pauses = {(each["name"], each["note"]) for each in site.json("pause") if each["scope"] != "queue"}
     assert pauses == {("echo", "provider is down"), ("late", "asked to wait")}
     assert [(each["org_id"], each["name"]) for each in site.json("runner", "list")] == [("acme", "editing room")]
@@ -75,7 +82,7 @@ def assert_finishes_work_with_the_stored_keys_credentials_and_objects(site):
     site.start("desktop", "runner", "run")
     site.json("resume", "echo")
     site.json("resume", "--tenant", "late")
-    site.json("jobs", "retry", "--failed", "--kind", "charge", "--yes")
+    site.json("jobs", "retry", "--failed", "--task", "charge", "--yes")
     site.start("worker", "worker", "shop:app")
 
     later = " OR ".join(

@@ -1,11 +1,11 @@
 """The values that release 0.5.0 stored with notes arrive as they were sent after an upgrade."""
 
 from tests.compat.club_scenario import KINDS, start_worker
-from tests.compat.deployment import on_both_releases, restore
+from tests.compat.deployment import environ_of, on_both_releases, restore
 
 
 @on_both_releases
-def test_open_work_continues(tmp_path, dsn, environ_of, worker):
+def test_open_work_continues(tmp_path, dsn, worker):
     with restore("0.5.0", tmp_path / "club", dsn) as site:
         site.json("migrate", "up")
         site.json("jobs", "signal", *site.job_ids("kind = 'enrol'"), "admitted")

@@ -7,7 +7,7 @@ import pytest
 from standardwebhooks import Webhook
 
 from rota.io.net.loopback import free_port
-from tests.compat.deployment import on_both_releases, restore
+from tests.compat.deployment import environ_of, on_both_releases, restore
 from tests.compat.scenario import UPLOAD
 from tests.compat.studio_scenario import KINDS, LOOPBACK, PASSWORD, receiver, start_workspace_worker
 
@@ -20,7 +20,7 @@ def site(tmp_path, dsn):
 
 
 @on_both_releases
-def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(site, environ_of, worker):
+def test_workflows_continue_after_their_stored_steps_and_webhooks_are_delivered(site, worker):
     environ = environ_of(worker)
     site.environ |= LOOPBACK
     url, requests = site.enter_context(receiver(204))

@@ -6,8 +6,7 @@ import signal
 import pytest
 
 from rota.io.net.loopback import free_port
-from tests.compat.deployment import Deployment
-from tests.compat.releases import CURRENT
+from tests.compat.deployment import CURRENT, Deployment
 from tests.integration.programs import ROTA, run
 from tests.integration.runners.local_apps import local_environ
 from tests.workspace_image import environ_for

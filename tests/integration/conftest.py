@@ -1,11 +1,20 @@
-"""Fixtures for real servers other than PostgreSQL."""
+"""Fixtures for real processes and servers other than PostgreSQL."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from rota.runners.gateway.core.rate_limit import RateLimiter
 from tests.integration.object_servers import S3Server
+from tests.integration.sites import Site
+
+
+@pytest.fixture
+def site(migrated_dsn: str, tmp_path: Path) -> Iterator[Site]:
+    """A folder and a database in which to run a program."""
+    with Site(tmp_path / "site", migrated_dsn) as site:
+        yield site
 
 
 @pytest.fixture(scope="session")

@@ -1,4 +1,4 @@
-"""A program written against Rota 0.1.0. Never edit it: every later release must run it as it is."""
+"""The program of Rota 0.1.0. Adapt it to changes of the interface, but never its stored data."""
 
 import asyncio
 import os

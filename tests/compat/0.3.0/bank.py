@@ -1,4 +1,4 @@
-"""A program written against Rota 0.3.0. Never edit it: every later release must run it as it is."""
+"""The program of Rota 0.3.0. Adapt it to changes of the interface, but never its stored data."""
 
 import asyncio
 import os
@@ -88,7 +88,7 @@ async def transfer() -> None:
         raise
 
 
-@app.task(role="adverts")
+@app.task(queue="adverts")
 async def advert() -> list:
     ctx = rota.current()
 

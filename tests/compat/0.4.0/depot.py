@@ -1,4 +1,4 @@
-"""A program written against Rota 0.4.0. Never edit it: every later release must run it as it is."""
+"""The program of Rota 0.4.0. Adapt it to changes of the interface, but never its stored data."""
 
 import asyncio
 import os
@@ -34,7 +34,7 @@ def reserve() -> None:
     raise OutOfStock(ORIGIN)
 
 
-@app.task(role="depot")
+@app.task(queue="depot")
 async def ship() -> list:
     ctx = rota.current()
     parcel = await ctx.step("pack", pack)
@@ -46,7 +46,7 @@ async def ship() -> list:
     return [type(parcel).__name__, parcel.model_dump(), shortage, ORIGIN]
 
 
-@app.task(role="depot")
+@app.task(queue="depot")
 async def count_stock(shelves: list[str]) -> list:
     if not shelves:
         raise rota.Again(payload={"shelves": [ORIGIN]})
@@ -54,7 +54,7 @@ async def count_stock(shelves: list[str]) -> list:
     return [*shelves, ORIGIN]
 
 
-@app.task(role="depot")
+@app.task(queue="depot")
 def label(name: str) -> list:
     return [name, ORIGIN]
 

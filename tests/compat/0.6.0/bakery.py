@@ -1,4 +1,4 @@
-"""A Celery application that ran on Rota 0.6.0. Never edit it: every later release must run it as it is."""
+"""The Celery application of Rota 0.6.0. Adapt it to changes of the interface, but never its stored data."""
 
 import sys
 

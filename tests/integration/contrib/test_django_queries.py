@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from tests.compat.releases import Site
+from tests.integration.sites import Site
 
 pytestmark = pytest.mark.ci
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat.releases import Site
 from tests.integration.programs import until
 from tests.integration.runners.local_apps import local_environ
+from tests.integration.sites import Site
 
 PROGRAM = Path(__file__).with_name("machine_waits_program.py")
 BUSY_S = 3.0

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat.releases import Site
 from tests.integration.programs import until
+from tests.integration.sites import Site
 from tests.pages import ROOT, SOURCE
 
 PAGE = (ROOT / "docs/reference/patches.md").read_text()
