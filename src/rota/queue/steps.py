@@ -82,7 +82,7 @@ class Step(Struct, frozen=True, gc=False):
         due_in_s: The same, in seconds from the time at which the step was read, by the database's clock.
         child_id: The job that a spawn added.
         turn: The place of its outcome, or of its abandonment, in the order in which the handler receives them.
-        after_turn: The last turn that the handler had received when it made the call. None if release 0.2.0 stored it.
+        after_turn: The last turn that the handler had received when it made the call. See `is_unordered`.
         abandoned: Whether the handler has cancelled the call, and so never receives its outcome.
         notes: The notes on the result, or on those of a join; see `rota.queue.payloads.note`.
         message_number: The place of the message that a receive has taken, among those that the job has been sent.
@@ -119,6 +119,15 @@ def timer_of(join: str) -> str:
     """Returns the name of the sleep that stands for the `timeout_s` of a join."""
     suffix = " (timeout)"
     return join[: NAME_LENGTH_MAX - len(suffix)] + suffix
+
+
+def is_unordered(step: Step) -> bool:
+    """Returns whether a step has no place in the order: release 0.2.0 has stored it, or it is an unreceived signal.
+
+    The next run that calls the step stores its place. A migration cannot, because only the handler knows which of its
+    calls it has cancelled, and an outcome with a turn is always received.
+    """
+    return step.after_turn is None
 
 
 def has_reached(failure_turn: int, *, after_turn: int, missed_turn: int | None) -> bool:

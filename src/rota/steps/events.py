@@ -7,7 +7,7 @@ time comes from the database's clock, and does not depend on when a worker notic
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from rota.queue.steps import Step, StepState, StepType
+from rota.queue.steps import Step, StepState, StepType, is_unordered
 
 EVENT_TYPES: Final = frozenset({StepType.SLEEP, StepType.WAIT, StepType.RECEIVE, StepType.JOIN})
 """The calls that wait for an event."""
@@ -26,9 +26,9 @@ class Event(NamedTuple):
 
 def has_event(step: Step) -> bool:
     """Returns whether an event has ended a step, and its time may decide the step's turn."""
-    # Release 0.2.0 stored no order, so the handler may have received such a step long ago.
-    is_ordered = step.after_turn is not None
-    return is_ordered and step.type in EVENT_TYPES and step.state in (StepState.DONE, StepState.TIMED_OUT)
+    if is_unordered(step):
+        return False  # The handler may have received it long ago.
+    return step.type in EVENT_TYPES and step.state in (StepState.DONE, StepState.TIMED_OUT)
 
 
 def event_of(step: Step) -> Event | None:

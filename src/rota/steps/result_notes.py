@@ -1,8 +1,8 @@
 """The notes that only the result of a step has. They share a JSON object with those of `queue.payloads.note`.
 
 Each is stored under the path of a part that JSON has changed. Bytes stay Base64 text, which a program may decode, but
-fail the job if they are used as if they were bytes. The path of a subclass is for steps and workers of release 0.4.0.
-The notes also keep the origin of op results; see `rota.steps.result_origins`.
+fail the job if they are used as if they were bytes. A path also names a subclass that the other notes do not restore,
+as in all steps of release 0.4.0. The notes also keep the origin of op results; see `rota.steps.result_origins`.
 """
 
 from base64 import b64encode
@@ -14,7 +14,6 @@ import msgspec
 from rota.errors import PayloadError, StepError
 from rota.queue.payloads.codec import class_decoder, encode, fields_of
 from rota.queue.payloads.differences import find_losses, parts
-from rota.queue.payloads.note import NO_NOTE
 from rota.queue.payloads.noted import note_of, with_snapshot
 from rota.queue.payloads.scalars import are_equal
 from rota.queue.payloads.subclasses import descendants, rebuilt
@@ -32,7 +31,7 @@ def notes_on(value: Any, text: str, signature: Signature, *, changed: bool) -> s
     """Returns all notes for a result that is stored as `text`. `changed` says whether JSON has changed it."""
     note, by_path = note_of(text), dict[str, object]()
     with suppress(PayloadError):
-        if changed or (note is not NO_NOTE and signature.type.has_subclasses()):
+        if changed:
             by_path |= _changes(value, signature.decode(str(text)))
     with suppress(PayloadError):
         if has_local_results(value) and (paths := local_paths(value, signature.decode(text))):

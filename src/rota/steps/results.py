@@ -99,9 +99,11 @@ def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature
 
 
 def result_decoder(function: Callable[..., Any]) -> Decode:
-    """Returns the decoder for what a task returns, or for JSON values if its annotation cannot be used."""
+    """Returns the decoder for what a task returns, or for JSON values if its annotation cannot be used.
+
+    A type that only pydantic can read also gives JSON values, unless it is a field of a pydantic model.
+    """
     try:
-        # Programs of release 0.3.0 expect JSON values for a type that only pydantic can read.
         return _new_codec(_return_type("", _innermost(function)), takes="none")[0]
     except Exception:
         return _ANY

@@ -40,7 +40,7 @@ class Turns:
                 self._expected[step.name] = step.after_turn
         self._acted_on = max(self._expected.values(), default=0)
         self._replayed = self._last = max(self._stored.values(), default=0)
-        # What happened while the job was suspended follows by time, and so do the steps that release 0.2.0 stored.
+        # What happened while the job was suspended follows by time, and so do the unordered steps.
         for _, name in sorted(ready):
             self._expected.setdefault(name, self._last)
             self._stored[name] = self._last = self._last + 1

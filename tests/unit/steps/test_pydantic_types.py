@@ -155,7 +155,7 @@ async def test_a_value_passes_through_arguments_signals_messages_and_results(cas
         await queue.drain()
         assert seen == [value] * 4
         if case == "graph state":
-            # Programs of release 0.3.0 index such a result.
+            # A job's result has JSON values for a type that only pydantic can read.
             assert (await app.result(job))["messages"][0]["content"] == value["messages"][0].content
 
 

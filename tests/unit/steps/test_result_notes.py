@@ -115,9 +115,9 @@ def test_a_result_that_json_keeps_has_no_notes(value, annotation):
     assert stored_and_read(value, annotation) == (None, value)
 
 
-def test_a_subclass_is_noted_under_its_path_for_older_workers():
+def test_a_subclass_needs_no_note_under_its_path():
     notes, got = stored_and_read([Event(1), Paid(2, 5)], list[Event])
-    assert {path: note for path, note in notes.items() if path[0] == "$"} == {"$[1]": f"{__name__}.Paid"}
+    assert [path for path in notes if path[0] == "$"] == []
     assert got == [Event(1), Paid(2, 5)]
 
 

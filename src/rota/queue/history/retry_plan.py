@@ -56,7 +56,7 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
         failed_step: The step whose failure has ended the job.
         undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
         has_progress: Whether it has reported progress since its last `rota.Again`, if any.
-        may_have_run_again: Whether an older release has stored the progress, perhaps before a `rota.Again`.
+        may_have_run_again: Whether its progress may be from before a `rota.Again`. Rows from before 0.7.0 do not say.
         holder: The job that has taken its uniqueness key.
         newer: The newest job with its replace key and another payload that has started.
         after: The jobs without success that would cancel it again.
@@ -247,7 +247,7 @@ def _first_cleared(job: RetryFacts, choice: StepChoice) -> int | None:
 
 
 def _clears_progress(job: RetryFacts, clears_from: int | None) -> bool:
-    """Progress goes with the work that reported it. An earlier release has not stored which work that was."""
+    """Progress goes with the work that reported it, and no retry repeats the work before a `rota.Again`."""
     if clears_from is None or not job.has_progress or job.may_have_run_again:
         return False
     return job.progress_step is None or job.progress_step >= clears_from

@@ -124,5 +124,5 @@ def last_steps(steps: Iterable[Step]) -> list[Step]:
 def _follows(step: Step, failed: Step) -> bool:
     if step.after_turn is not None and failed.turn is not None:
         return has_reached(failed.turn, after_turn=step.after_turn, missed_turn=step.missed_turn)
-    # Release 0.2.0 stored only times.
+    # A step may be unordered, and a run may have ended before it could store the turn of a join or a cancellation.
     return step is not failed and failed not in last_steps([failed, step])

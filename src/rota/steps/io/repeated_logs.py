@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from rota.queue.steps import Step, StepState, StepType
+from rota.queue.steps import Step
 from rota.steps.turns import has_turn
 
 HELD_MAX: Final = 1000
@@ -62,7 +62,7 @@ class RepeatedLogs:
         self._stored_calls.discard(name)
         if not is_received:
             return
-        if stored is None or not _was_received(stored):
+        if not has_turn(stored):
             if self.is_holding:
                 self.release(are_new=False)
         elif is_replaying or self._stored_calls:
@@ -77,10 +77,3 @@ class RepeatedLogs:
             if_repeated, self._if_repeated = self._if_repeated, {}
         for emit in held if are_new else if_repeated.values():
             emit()
-
-
-def _was_received(step: Step) -> bool:
-    """Returns whether an earlier run has received the outcome of a step."""
-    # Release 0.2.0 stores no turns. Of its steps, only a wait can end between two runs.
-    is_old = step.after_turn is None and step.state is not StepState.WAITING and step.type is not StepType.WAIT
-    return has_turn(step) or is_old

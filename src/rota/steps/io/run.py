@@ -44,6 +44,7 @@ from rota.queue.steps import (
     StoredSteps,
     Succeeded,
     Wait,
+    is_unordered,
     timer_of,
 )
 from rota.steps import arguments
@@ -393,8 +394,8 @@ class StepRun:
         """Returns a wait or a receive as it is, or waiting again if it has a new value that does not fit its type."""
         if step.state is not StepState.DONE or (reason := misfit(_value_of(step), decode)) is None:
             return step
-        # Release 0.2.0 stored no turns, so only the later steps show that the handler has received the value.
-        if step.after_turn is None and self._replay is not None and self._replay.has_newer_steps(step):
+        # Without an order, only the later steps show that the handler has received the value.
+        if is_unordered(step) and self._replay is not None and self._replay.has_newer_steps(step):
             return step
         job, seconds = self.services.job, None
         if step.due_at is None:

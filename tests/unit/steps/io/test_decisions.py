@@ -675,3 +675,33 @@ async def test_a_race_keeps_its_winner_after_a_deployment(app, change):
             steps.update({name: structs.replace(step, turn=None, after_turn=None) for name, step in steps.items()})
         await app.signal(job, "paid")
         assert await finish(app, queue, job) == "late"
+
+
+async def test_the_loser_of_a_race_that_was_stored_without_an_order_is_cancelled_again(app):
+    @app.job
+    async def order(ctx):
+        received = []
+
+        async def payment():
+            received.append(await ctx.wait("paid"))
+
+        paid, late = asyncio.create_task(payment()), asyncio.create_task(ctx.sleep("deadline", 60))
+        await asyncio.wait([paid, late], return_when=asyncio.FIRST_COMPLETED)
+        paid.cancel()
+        await ctx.sleep("archive", 1000)
+        await ctx.sleep("delete", 1000)
+        return received
+
+    def as_stored_by_0_2_0(steps):
+        for name, step in steps.items():
+            steps[name] = structs.replace(step, turn=None, after_turn=None, abandoned=False)
+
+    with in_memory(app) as queue:
+        job = await app.enqueue(order)
+        await queue.drain(for_s=90)
+        as_stored_by_0_2_0(queue._store.steps._steps[job.id])
+        await app.signal(job, "paid")
+        await queue.drain(for_s=1100)
+        # The signal has come before the last sleep began, so by their times the handler would have received it.
+        as_stored_by_0_2_0(queue._store.steps._steps[job.id])
+        assert await finish(app, queue, job) == []
