@@ -17,7 +17,7 @@ CREATE TABLE :"schema".tries (
     error_class text,
     fingerprint text,
     traceback   text,
-    end_reason  text,  -- an EndReason of rota.queue.history.tries. Null before release 0.7.0: see older_errors.sql.
+    end_reason  text,  -- an EndReason of rota.queue.history.tries. Null means `other`.
     failed_step text,  -- the step whose failure has ended the job
     undo_jobs   uuid[],  -- the jobs that may undo its work: those that it enqueued after a failure, and its on_failure job
     CONSTRAINT tries_pkey PRIMARY KEY (job_id, epoch)

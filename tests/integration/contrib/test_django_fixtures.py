@@ -150,6 +150,28 @@ async def test_a_job_that_would_not_be_whole_is_left_out_with_the_jobs_that_need
     assert psql(shop, "SELECT bool_and(run_after <= now()) FROM rota.open_jobs") == "t", "no job stays set aside"
 
 
+async def test_the_old_rows_of_a_fixture_are_converted(app, shop, psql, tmp_path):
+    def book():
+        raise OSError("down")
+
+    @app.task(max_tries=1)
+    async def trip():
+        try:
+            await rota.current().step("hotel", book, max_tries=1)
+        finally:
+            await rota.current().step("undo", lambda: None)
+
+    await app.enqueue("dependent", after=await trip.aenqueue())
+    await testing.drain(app)
+    facts = "SELECT ended_with_dependency IS TRUE, failed_step FROM rota.ended_jobs LEFT JOIN rota.tries ON job_id = id"
+    assert sorted(psql(shop, facts).split()) == ["f|hotel", "t|"]
+    psql(shop, "UPDATE rota.tries SET end_reason = NULL, failed_step = NULL")
+    psql(shop, "UPDATE rota.ended_jobs SET ended_with_dependency = NULL")
+    file = tmp_path / "jobs.json"
+    await manage(shop, f"dumpdata rota -o {file}", "flush --noinput", f"loaddata {file}")
+    assert sorted(psql(shop, facts).split()) == ["f|hotel", "t|"]
+
+
 @pytest.mark.ci
 async def test_a_job_is_restored_while_retention_deletes_its_rows(app, shop, psql, tmp_path):
     @app.task

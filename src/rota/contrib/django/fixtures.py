@@ -4,19 +4,23 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from django.db import connections
 
 from rota.contrib.django import conf
 from rota.contrib.django.dumps import RELATED, Dump, Row, columns_of
+from rota.io.postgres import migrate
 from rota.queue.admin.actions import is_built_in
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.io.statements import queue_sql
-from rota.queue.job import ENDED
+from rota.queue.job import ENDED, State
 from rota.queue.payloads.codec import readable
 from rota.queue.steps import NEVER
+
+_STEP_ERRORS: Final = ("Step '", 'Step "')
+"""How the error of a job begins while a step waits for its next try, in a fixture without dumps."""
 
 
 class _Collected:
@@ -53,6 +57,7 @@ def restore(jobs: Iterable[Any], connection: Any) -> list[str]:
             loader.insert_job(job_id)
         for job_id in restored:
             loader.insert_dependencies(job_id)
+        loader.convert_old_rows(restored)
     messages = [f"Left out the job {loader.jobs[job_id]}: {reason}." for job_id, reason in sorted(left_out.items())]
     if partial := sum(not loader.jobs[job_id].dump for job_id in restored):
         messages.append(
@@ -129,6 +134,15 @@ class _Loader:
             elif self._exists(row["awaited_id"]):
                 self._insert("dependencies", row)
 
+    def convert_old_rows(self, ids: Iterable[str]) -> None:
+        """Repeats for these jobs the migration that converts old rows, because a fixture may be older than it."""
+        unsuccessful = [job_id for job_id in ids if self.jobs[job_id].state in ENDED - {State.DONE}]
+        if not unsuccessful:
+            return
+        (migration,) = (one for one in migrate.migrations(conf.schema()) if one.name == "old_rows")
+        self._run("SELECT set_config('rota.restored_jobs', %s::uuid[]::text, true)", unsuccessful)
+        self._cursor.execute(migration.text)
+
     def _fault_of(self, job_id: str) -> str | None:
         job, dump = self.jobs[job_id], self._dumps[job_id]
         for table, rows in {**dump.related, _table_of(job): [dump.job]}.items():
@@ -152,7 +166,7 @@ class _Loader:
         if job.started_at is None:
             return False
         # A suspension counts no try.
-        return not job.tries or self._run("SELECT {}.older_end_reason(%s)", job.last_error) == "step_failed"
+        return not job.tries or (job.last_error or "").startswith(_STEP_ERRORS)
 
     def _take_keys(self, job: Any, dump: Dump) -> bool:
         if job.dedupe_scope in ("open", "forever") or job.dedupe_scope == job.state == "queued":
@@ -208,6 +222,9 @@ def _row_of(job: Any, dump: Dump, columns: Mapping[str, str]) -> Row:
         elif isinstance(value, datetime) and exact is not None:
             value = value.replace(microsecond=datetime.fromisoformat(exact).microsecond)
         row[name] = value
+    if job.state in ENDED:
+        # The column's default would hide from convert_old_rows that the fixture lacks this fact.
+        row.setdefault("ended_with_dependency", None)
     # What workers have decided depends on the other jobs and workers of a database, so they decide it again.
     for name in ("lease_generation", "set_aside_for"):
         row.pop(name, None)

@@ -13,7 +13,7 @@ WITH RECURSIVE given(id) AS (
     JOIN :"schema".dependencies AS d ON d.awaited_id BETWEEN reached.id AND reached.id
     JOIN :"schema".ended_jobs AS e ON e.id BETWEEN d.job_id AND d.job_id
     WHERE (CAST($2 AS text) IS NULL OR e.tenant = CAST($2 AS text))
-      AND CASE e.state WHEN 'cancelled' THEN d.cancels AND :ended_with_dependency
+      AND CASE e.state WHEN 'cancelled' THEN d.cancels AND e.ended_with_dependency
                        WHEN 'failed' THEN d.final END
 )
 SELECT reached.id FROM reached WHERE reached.id NOT IN (SELECT given.id FROM given) LIMIT CAST($3 AS bigint)

@@ -7,15 +7,13 @@
 SELECT CAST(json_strip_nulls(json_build_object(
     'id', e.id, 'kind', e.kind, 'state', e.state, 'epoch', e.lease_epoch, 'for_runner', e.place <> 'worker',
     'now', coalesce(CAST($3 AS timestamptz), now()), 'run_after', :clamped(e.run_after),
-    'ended_with_dependency', e.state = 'cancelled' AND :ended_with_dependency,
+    'ended_with_dependency', e.ended_with_dependency,
     'expires_at', e.expires_at, 'expires_s', e.expires_s,
     'progress_step', e.progress_step, 'has_progress', e.progress IS DISTINCT FROM e.again_progress,
     -- Only a run that ends with rota.Again, or never starts, leaves no row in tries.
     'may_have_run_again', e.progress_step IS NULL AND e.progress IS NOT NULL AND e.again_progress IS NULL
         AND e.lease_epoch > (SELECT count(*) FROM :"schema".tries AS t WHERE t.job_id = e.id),
-    'failed_step', CASE WHEN run.end_reason IS NULL THEN :"schema".older_failed_step(e.id, e.last_error)
-                        ELSE run.failed_step END,
-    'undo_jobs', run.undo_jobs,
+    'failed_step', run.failed_step, 'undo_jobs', run.undo_jobs,
     'holder', (SELECT holder.id FROM (:unique_key_holder) AS holder WHERE e.finished_at IS NOT NULL),
     'newer', (
         SELECT newer.id FROM (
@@ -45,11 +43,11 @@ SELECT CAST(json_strip_nulls(json_build_object(
 )) AS text) AS facts
 FROM unnest(CAST(CAST($1 AS text[]) AS uuid[])) AS given(id)
 CROSS JOIN LATERAL (
-    SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, last_error, progress, progress_step, again_progress,
+    SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, progress, progress_step, again_progress,
            dedupe_key, dedupe_scope, order_key, replace_key, finished_at, ended_with_dependency, expires_at, expires_s
     FROM :"schema".ended_jobs AS j WHERE j.id = given.id
     UNION ALL
-    SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, NULL, progress, progress_step, again_progress,
+    SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, progress, progress_step, again_progress,
            dedupe_key, dedupe_scope, order_key, NULL, NULL, false, NULL, NULL
     FROM :"schema".open_jobs AS j WHERE j.id = given.id
     LIMIT 1

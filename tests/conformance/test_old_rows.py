@@ -1,7 +1,8 @@
-"""Rows of older releases have some facts only in the text of their errors."""
+"""A migration converts the rows of releases before 0.7.0, which have some facts only in the text of their errors."""
 
 import pytest
 
+from rota.io.postgres import migrate
 from rota.queue.job import Outcome
 from rota.queue.steps import Succeeded
 from tests.conformance.step_calls import started, states, write, write_all
@@ -14,10 +15,22 @@ def target(stored):
     return stored
 
 
+async def convert(queue):
+    (migration,) = (one for one in migrate.migrations("rota") if one.name == "old_rows")
+    await queue.inner.database.fetch(migration.text)
+
+
+async def row_versions(queue):
+    query = "SELECT xmin::text FROM rota.tries UNION ALL SELECT xmin::text FROM rota.ended_jobs ORDER BY 1"
+    return await queue.inner.database.fetch(query)
+
+
 async def as_of_an_older_release(queue):
+    """Removes the facts that such a release has not stored, and upgrades."""
     await queue.inner.database.fetch("UPDATE rota.tries SET end_reason = NULL, failed_step = NULL")
     await queue.inner.database.fetch("UPDATE rota.ended_jobs SET ended_with_dependency = NULL")
     await queue.inner.database.fetch("UPDATE rota.ended_jobs SET progress_step = NULL, again_progress = NULL")
+    await convert(queue)
 
 
 @pytest.mark.parametrize("name", ["hotel", "it's", "a\"b'c", "C:\\new", "a\nb", "a  b", "(.*"])
@@ -28,7 +41,8 @@ async def test_the_failed_step_of_an_older_release_is_read_from_the_error(queue,
     # The step's own error quotes that of another job.
     error = f"StepFailed: Step {name!r} failed after 1 try: Step 'handled' failed after 1 try: down"
     await queue.finish_one(lease, Outcome.FAILED, error=" ".join(error.split()))
-    assert (await plan(queue, lease.job_id)).repeats == []
+    await convert(queue)
+    assert (await plan(queue, lease.job_id)).repeats == [], "a stored fact outranks the text"
     await as_of_an_older_release(queue)
     assert await retry(queue, lease.job_id) == "needs_choice"
     await retry(queue, lease.job_id, keep_steps=True)
@@ -38,11 +52,30 @@ async def test_the_failed_step_of_an_older_release_is_read_from_the_error(queue,
 async def test_a_dependent_of_an_older_release_keeps_its_time(queue):
     start = queue.at(DAY_S)
     first, dependent = await cancelled_dependent(queue, run_after=start)
-    await as_of_an_older_release(queue)
     await queue.inner.database.fetch("UPDATE rota.ended_jobs SET last_error = 'It was to run after job 1 (work)'")
+    await as_of_an_older_release(queue)
     await queue.retry_many(first, dependent)
     await queue.finish_one(await queue.claim_one(first))
     assert (await queue.row(dependent)).run_after == start
+
+
+async def test_a_job_that_a_user_has_cancelled_does_not_become_a_dependent(queue):
+    first = await started(queue)
+    dependent = await queue.add("later", after=(first.job_id,), run_after=queue.at(DAY_S))
+    await queue.cancel(dependent)
+    await as_of_an_older_release(queue)
+    assert (await plan(queue, dependent)).changes.run_after is None
+
+
+async def test_a_second_conversion_writes_nothing(queue):
+    await cancelled_dependent(queue)
+    lease = await started(queue)
+    await write(queue, failed(lease, "hotel", 1))
+    await queue.finish_one(lease, Outcome.FAILED, error="StepFailed: Step 'hotel' failed after 1 try: down")
+    await as_of_an_older_release(queue)
+    converted = await row_versions(queue)
+    await convert(queue)
+    assert await row_versions(queue) == converted
 
 
 async def test_progress_of_an_unknown_step_goes_with_any_step(queue):
