@@ -23,13 +23,13 @@ COMMANDS: Final = (
     f"admin jobs --tenant {LARGE_TENANT}",
     f"admin jobs --tenant {RARE_TENANT}",
     "jobs list",
-    f"jobs list --kind {RARE_KIND}",
-    f"jobs list --kind {COMMON_KIND} --state failed",
+    f"jobs list --task {RARE_KIND}",
+    f"jobs list --task {COMMON_KIND} --state failed",
     f"jobs list --tenant {RARE_TENANT}",
-    f"jobs list --tenant {LARGE_TENANT} --kind {RARE_KIND}",
+    f"jobs list --tenant {LARGE_TENANT} --task {RARE_KIND}",
     "jobs list --state running",
     "jobs list --older 5d",
-    "jobs list --newer 1s",
+    "jobs list --since 1s",
     "jobs list --payload order.id=0",
     "jobs show ID",
     "jobs why ID",
@@ -54,7 +54,7 @@ def _times_ms(run: Callable[[], object]) -> list[float]:
 
 async def _gauges(dsn: str) -> None:
     async with rota.App(settings=rota.Settings(dsn=dsn)) as program:
-        database = await program.database()
+        database = await program._database()
         await Store(database).orphan_kinds()
         await MonitorQueries(database).counts(ended=True)
 

@@ -52,7 +52,7 @@ async def _best_ms(call: Callable[[], Awaitable[object]], server_pid: int) -> st
 
 
 async def _measure(app: rota.App, conditions: dict[str, Any]) -> None:
-    ((pid,),) = await (await app.database()).fetch("SELECT pg_backend_pid()")
+    ((pid,),) = await (await app._database()).fetch("SELECT pg_backend_pid()")
     page, count = (partial(method, **conditions) for method in (app.jobs.list, app.jobs.count))
     print(f"{conditions}: {await count():,} jobs, list {await _best_ms(page, pid)}, count {await _best_ms(count, pid)}")
 

@@ -46,7 +46,7 @@ async def life(deployment: Deployment, kind: str, payload: str, jobs: int) -> Ma
     await ended_jobs(deployment, "finished_at", since=since, expected=jobs)
     ended_bytes = await observer.fetchval(TABLES_SIZE, False) - empty_rest
 
-    store = await app.store()
+    store = await app._store()
     before = await deployment.reading()
     if (deleted := await Pruner(store, [], keep_s=0, keep_failed_s=0, random=random).prune()) != jobs:
         raise NotMeasured(f"retention deleted {deleted:,} of {jobs:,} jobs")

@@ -134,7 +134,7 @@ class Deployment:
 
     async def vacuum(self) -> None:
         """Vacuums the job tables, on a connection whose CPU time is counted."""
-        await (await self.app.database()).fetch("VACUUM rota.open_jobs, rota.ended_jobs")
+        await (await self.app._database()).fetch("VACUUM rota.open_jobs, rota.ended_jobs")
 
     async def drained(self) -> bool:
         """Returns whether all jobs have ended."""

@@ -148,7 +148,7 @@ async def _start(deployment: Deployment, shape: Shape) -> None:
 
 async def _add_paused(deployment: Deployment, shape: Shape) -> None:
     async with rota.App(dsn=deployment.dsn) as app:
-        await (await app.store()).pause(PauseScope(shape.pause_scope), "paused", paused_by="bench")
+        await (await app._store()).pause(PauseScope(shape.pause_scope), "paused", paused_by="bench")
     conn = await asyncpg.connect(deployment.dsn)
     await conn.execute(
         f"SELECT rota.enqueue_with('task0', {shape.pause_scope} => 'paused') FROM generate_series(1, {shape.paused})"

@@ -1,4 +1,4 @@
-"""The queries of `rota jobs list --older` and `--newer`, in a week's history and in one with ten times the jobs."""
+"""The queries of `rota jobs list --older` and `--since`, in a week's history and in one with ten times the jobs."""
 
 import statistics
 import time
@@ -48,7 +48,7 @@ async def list_jobs(server: Server, *, jobs: int, quick: bool) -> Mapping[str, f
     async with deployed(server) as deployment:
         await deployment.observer.execute(HISTORY.format(jobs=int(jobs * QUICK_SHARE) if quick else jobs))
         await deployment.vacuum()
-        store, medians = Store(await deployment.app.database()), {}
+        store, medians = Store(await deployment.app._database()), {}
         for name, (wanted, expected) in FILTERS.items():
             times = []
             for _ in range(REPEATS):

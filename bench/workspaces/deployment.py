@@ -119,7 +119,7 @@ async def deployed(dsn: str, folder: Path) -> AsyncIterator[Deployment]:
         runner_environ = podman | {
             "ROTA_RUNNER_GATEWAY": f"ws://127.0.0.1:{port}",
             "ROTA_RUNNER_TLS": "development",
-            "ROTA_RUNNER_CREDENTIAL": await Devices(await app.database()).new_credential(),
+            "ROTA_RUNNER_CREDENTIAL": await Devices(await app._database()).new_credential(),
         }
         yield Deployment(folder, _child_environ(environ), runner_environ, app, client, objects)
 

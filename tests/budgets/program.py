@@ -83,7 +83,7 @@ async def run(workload: Workload, clock: VirtualTime) -> None:
                 await asyncio.sleep(FLUSH_S)
             worker.stop()
         else:
-            await app.database()
+            await app._database()
             with counting(clock):
                 for number in range(workload.jobs):
                     await tasks[0].aenqueue(number=number)

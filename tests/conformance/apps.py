@@ -22,5 +22,5 @@ async def draining(app: rota.App) -> AsyncIterator[Callable[..., Awaitable[objec
             yield queue.drain
         return
     async with app:
-        await empty(await app.database())
+        await empty(await app._database())
         yield partial(drain, app)

@@ -66,14 +66,14 @@ class Program:
         """Stores a schedule and its next run, as a starting worker does."""
         schedule = PutPeriodic(name, Declared("every 86400 s", 0), datetime.now(UTC) + timedelta(days=1), None)
         if self.memory is None:
-            await Store(await self.app.database()).put_pass(schedule)
+            await Store(await self.app._database()).put_pass(schedule)
         else:
             self.memory._store.put_pass(schedule, now=self.memory.clock())
 
     async def add_earlier(self, *, hours: int, ended_hours: int | None = None) -> UUID:
         """Stores a job that was enqueued, and perhaps cancelled, so many hours ago."""
         if self.memory is None:
-            queue = Queue(Store(await self.app.database()))
+            queue = Queue(Store(await self.app._database()))
         else:
             queue = Queue(self.memory._store)
             queue.now = self.memory.clock()
@@ -104,7 +104,7 @@ async def program(target, monkeypatch) -> AsyncIterator[Program]:
             yield program
         return
     async with program.app:
-        await empty(await program.app.database())
+        await empty(await program.app._database())
         yield program
 
 

@@ -65,7 +65,7 @@ import json
 from rota.cli.options import load_app
 
 app = load_app("shop:app", is_worker=True)
-app.taken()
+app._taken()
 print(json.dumps([app.settings.stop_grace_s, sorted(app.settings.queue), app.settings.concurrency]))
 """
 TOKENS = {"exec_token": "e" * 32, "gateway_token": "g" * 32, "signing-key": "k" * 32, "metrics_token": "m" * 32}

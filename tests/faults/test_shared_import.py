@@ -44,7 +44,7 @@ ROTA_APP = "shop:app"
     [
         ("rota worker shop --processes 2 --role default", "", 1, ["default", False]),
         ("rota worker shop --role default", "1", 2, ["default", True]),
-        ("django rota_worker --settings site_settings", "", 1, [None, False]),
+        ("django rota worker --settings site_settings", "", 1, [None, False]),
     ],
 )
 def test_the_program_is_imported_once_unless_it_starts_a_thread(

@@ -102,7 +102,7 @@ async def test_a_worker_without_deliveries_does_not_load_the_http_client(migrate
     program = """
 import asyncio, sys, rota
 app = rota.App()
-app.job("stop")(lambda ctx: worker.loop.call_soon_threadsafe(worker.stop) and None)
+app.job("stop")(lambda ctx: worker._loop.call_soon_threadsafe(worker.stop) and None)
 app.sync.enqueue("stop")
 worker = app.worker()
 asyncio.run(worker.run())

@@ -105,7 +105,7 @@ def _program(kind: str, observers: Observers, *, version: int) -> Program:
             return await HandlerRun(observers, version).run()
 
         app.job(name, **options)(handle)
-    handlers = app.handlers
+    handlers = app._handlers
     return Program({name: one.kind for name, one in handlers.items()}, lambda _job: COROUTINE, handlers=handlers)
 
 

@@ -125,8 +125,8 @@ def test_declarations_accept_a_timedelta():
     options = {"lease_s": 2 * MINUTE, "heartbeat_s": MINUTE, "keep_s": MINUTE, "keep_failed_s": MINUTE}
     app.every(MINUTE, name="a", first_after_s=MINUTE, **options)(lambda: None)
     app.every(minutes=1, name="b", first_after_s=60)(lambda: None)
-    assert app.passes["a"] == app.passes["b"]
-    assert [getattr(app.handlers["a"].kind, name) for name in options] == [120, 60, 60, 60]
+    assert app._passes["a"] == app._passes["b"]
+    assert [getattr(app._handlers["a"].kind, name) for name in options] == [120, 60, 60, 60]
     with pytest.raises(rota.SettingsError, match="interval=-60"):
         app.every(-MINUTE)
 

@@ -488,9 +488,8 @@ def test_the_django_example_migrates_tests_and_enqueues(windows, dsn, psql):
     assert "queued" in manage("shell", "-v0", "-c", f"{imports}; {order}; {listing}")
     manage("rota", "jobs", "add", "other", "-", "--no-app", stdin=json.dumps(TEXT))
     assert psql(dsn, "SELECT count(*) FROM rota.jobs") == "3"
-    for command in (["rota", "worker"], ["rota_worker"]):
-        (line,) = manage(*command, status=2).splitlines()
-        assert line.endswith("Run it in WSL 2.")
+    (line,) = manage("rota", "worker", status=2).splitlines()
+    assert line.endswith("Run it in WSL 2.")
 
 
 TASKS = """

@@ -101,7 +101,7 @@ def paired(wine, film, migrated_dsn, tmp_path):
                 for function in (encode, endless, briefly):
                     app.job(function.__name__, max_tries=1)(function)
                 site = Site(wine, fabric, app, tmp_path / "Jürgen's runner")
-                code = await Devices(await app.database()).new_code(ORG, "desk")
+                code = await Devices(await app._database()).new_code(ORG, "desk")
                 done = await site.rota("runner", "pair", str(code), "--gateway", f"ws://127.0.0.1:{fabric.port}")
                 assert done.status == 0, done.err
                 worker = app.worker()

@@ -28,6 +28,8 @@ OPTION_TABLES: Final = {
     "StepOptions": "[step options](#step-options)",
 }
 """The TypedDicts whose keys are described in a table of their own."""
+MADE_BY_ROTA: Final = {"rota.Worker"}
+"""The classes whose constructor is internal."""
 
 
 def entry(path: str) -> Iterator[str]:
@@ -64,7 +66,7 @@ def _namespace(path: str, title: str, definition: Definition) -> Iterator[str]:
     found = members(definition)
     public = {name: member for name, member in found.items() if not name.startswith("_")}
     methods = {name: member for name, member in public.items() if _is_method(member.node)}
-    constructor = found.get("__init__")
+    constructor = None if path in MADE_BY_ROTA else found.get("__init__")
     if isinstance(definition.node, ast.ClassDef):
         yield _code(_class_header(definition, constructor))
     yield _prose(definition.description)

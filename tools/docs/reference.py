@@ -206,16 +206,12 @@ def metrics_page() -> Iterator[str]:
 OTHER_SPELLINGS: Final = """\
 ## Other spellings
 
-These work too, although `--help` does not list them.
+Commands also accept the names that SQL and JSON output use, although `--help` does not list them.
 
 | Spelling | Means |
 |---|---|
-| `--kind` | `--task` |
 | `--state leased` | `--state running` |
-| `"kind"` in a line for `rota jobs add` | `"task"` |
-| `rota passes list`, `run`, `pause`, `resume` | `rota schedules … --in-code` |
-
-`rota passes run`, `pause` and `resume` take several names. `rota passes pause` also takes `--for` and `--note`."""
+| `"kind"` in a line for `rota jobs add` | `"task"` |"""
 
 SETTINGS_INTRODUCTION: Final = """\
 # Settings

@@ -174,12 +174,12 @@ class App(Declarations):
     @cached_property
     def webhooks(self) -> "Webhooks":
         """Manages webhook targets and emits events: `await app.webhooks.emit(...)`."""
-        return Webhooks(self.database, lambda: self.settings, of_tenant=lambda t: self._at_home(t).webhooks)
+        return Webhooks(self._database, lambda: self.settings, of_tenant=lambda t: self._at_home(t).webhooks)
 
     # Commands on exec servers
 
     @property
-    def exec_servers(self) -> "ExecServers":
+    def _exec_servers(self) -> "ExecServers":
         """The client for the exec servers, in the running event loop. It connects on first use.
 
         Raises:
@@ -202,7 +202,7 @@ class App(Declarations):
         self, service: str, args: "Args" = (), *, stdin: "Stdin | None" = None, **options: "Unpack[Options]"
     ) -> "AbstractAsyncContextManager[Run]":
         """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
-        return self.exec_servers.exec(call_of(service, args, stdin, **options))
+        return self._exec_servers.exec(call_of(service, args, stdin, **options))
 
     async def run(
         self, service: str, args: "Args" = (), *, input: "Stdin | None" = None, **options: "Unpack[Options]"
@@ -211,12 +211,12 @@ class App(Declarations):
 
         The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
         """
-        return await run_buffered(self.exec_servers, call_of(service, args, input, **options))
+        return await run_buffered(self._exec_servers, call_of(service, args, input, **options))
 
     # Sessions on runners
 
     @property
-    def sessions(self) -> "Sessions":
+    def _sessions(self) -> "Sessions":
         """The client that opens sessions on runners, in the running event loop. It connects to the gateway on first
         use.
 
@@ -273,7 +273,7 @@ class App(Declarations):
                 a time. By default the session gets a new execution.
             **options: The options of `Context.session`.
         """
-        return self.sessions.session(
+        return self._sessions.session(
             session_request(job_type, target, tenant, execution_id=execution_id or str(uuid4()), **options)
         )
 
@@ -312,7 +312,7 @@ class App(Declarations):
             **options,
         )
         return enter_workspace(
-            self.sessions,
+            self._sessions,
             request,
             project=project,
             template=template,
@@ -332,15 +332,15 @@ class App(Declarations):
         """
         return self._client.target()
 
-    async def database(self) -> "Database":
+    async def _database(self) -> "Database":
         """Returns the app's connection pool for the running event loop, and opens it on first use.
 
         Raises:
             DatabaseError: The database is unavailable or cannot be used.
-            SettingsError: No database is set or selected, or `use_queue` has replaced it.
+            SettingsError: No database is set or selected, or the queue is in memory.
         """
         if self._replacement is not None:
-            raise SettingsError("This app has no database while its queue is replaced by app.use_queue.")
+            raise SettingsError("This app has no database while its queue is in memory.")
         return await self._client.pool()
 
     @property
@@ -359,11 +359,11 @@ class App(Declarations):
         join = framework.current.join_transaction
         return self._backend if join is None or self._replacement is not None else join(self._backend)
 
-    async def store(self) -> "Store":
-        """Returns the low-level job store, for tools. Applications do not normally need it."""
-        return Store(await self.database())
+    async def _store(self) -> "Store":
+        """Returns the job store, for commands and tests."""
+        return Store(await self._database())
 
-    def use_queue(self, desk: "Backend | None") -> "Backend":
+    def _use_queue(self, desk: "Backend | None") -> "Backend":
         """Replaces the queue that this app sends its jobs to, as `rota.testing.in_memory` does.
 
         While the queue is replaced, the app does not connect to a database.
@@ -915,7 +915,7 @@ class App(Declarations):
         Raises:
             DatabaseError: The database is unavailable or cannot be used.
         """
-        return (await MonitorQueries(await self._at_home(viewer.tenant).database()).overview(viewer)).plain()
+        return (await MonitorQueries(await self._at_home(viewer.tenant)._database()).overview(viewer)).plain()
 
     # Pausing
 
@@ -1023,7 +1023,7 @@ class App(Declarations):
         """
         # A program that only enqueues must start quickly, and may run on Windows.
         require_posix("A worker")
-        if not self.handlers and not is_configured(self.settings):
+        if not self._handlers and not is_configured(self.settings):
             raise SettingsError("This app has no tasks. Decorate a function with @app.task.")
         if self._replacement is not None:
             raise SettingsError("The queue of this app is in memory: run its jobs with `await queue.drain()`.")
@@ -1066,8 +1066,8 @@ class _OnDatabase(App):
         return replace(self._app.settings, database=self._name) if self._app.settings.databases else self._app.settings
 
     @property
-    def handlers(self) -> dict[str, Handler]:
-        return self._app.handlers
+    def _handlers(self) -> dict[str, Handler]:
+        return self._app._handlers
 
     @property
     def jobs(self) -> "Jobs":
@@ -1099,8 +1099,8 @@ class _OnDatabase(App):
         self._app.override(**flags)
         return self
 
-    def taken(self) -> dict[str, Handler]:
-        return self._app.taken()
+    def _taken(self) -> dict[str, Handler]:
+        return self._app._taken()
 
     def worker(self, **options: Any) -> "Worker":
         name, selected = self.settings.database, self._app.settings.database

@@ -186,14 +186,14 @@ class TaskDecorators:
 
     def _declared(self, function: Callable[..., Any]) -> None:
         """Called for each new handler. The app for Django extends this."""
-        self.__dict__.pop("handlers", None)
+        self.__dict__.pop("_handlers", None)
 
     def _job_added(self, kind: str, options: Mapping[str, Any]) -> None:
         """Called for each new kind with its options as they were written. `Blueprint` extends this."""
 
     def _add_pass(self, kind: str, declared: "Declared") -> None:
         self._passes[kind] = declared
-        self.__dict__.pop("handlers", None)
+        self.__dict__.pop("_handlers", None)
 
     def every[Function: Callable[..., Any]](
         self,
@@ -356,7 +356,7 @@ class Declarations(TaskDecorators, HookDecorators):
             self._given_settings = replace(
                 self._given_settings, **{name: value for name, value in flags.items() if value is not None}
             )
-        for cached in ("settings", "handlers"):
+        for cached in ("settings", "_handlers"):
             self.__dict__.pop(cached, None)
         return self
 
@@ -384,7 +384,7 @@ class Declarations(TaskDecorators, HookDecorators):
         return self._given_settings or settings_module.load(flags=self._flags)
 
     @cached_property
-    def handlers(self) -> dict[str, Handler]:
+    def _handlers(self) -> dict[str, Handler]:
         """The tasks by name, with the defaults and limits of the settings applied.
 
         Raises:
@@ -428,27 +428,22 @@ class Declarations(TaskDecorators, HookDecorators):
             raise SettingsError(f"{unknown[0]} limits a task that this program does not have. Its tasks: {known}.")
         return handlers
 
-    @property
-    def passes(self) -> "Mapping[str, Declared]":
-        """The schedules that are declared in the code, by name."""
-        return self._passes
-
-    def taken(self) -> dict[str, Handler]:
+    def _taken(self) -> dict[str, Handler]:
         """Returns the tasks that this process runs, given its settings `queue` and `role`.
 
         Raises:
             SettingsError: A setting, a task or a queue is invalid.
         """
-        queues = {name: handler.kind.queue for name, handler in self.handlers.items()}
+        queues = {name: handler.kind.queue for name, handler in self._handlers.items()}
         check_roles(self.settings, queues.values())
         taken = kinds_of(self.settings.role, kinds=queues, table=self.settings.roles)
         if self.settings.queue:
             self._served()  # It validates the names.
-            return dict(self.handlers)
-        return {name: handler for name, handler in self.handlers.items() if name in taken}
+            return dict(self._handlers)
+        return {name: handler for name, handler in self._handlers.items() if name in taken}
 
     def _served(self) -> Served:
-        queues = {name: handler.kind.queue for name, handler in self.handlers.items()}
+        queues = {name: handler.kind.queue for name, handler in self._handlers.items()}
         return served_by(self.settings, kinds=queues, ordered=self._ordered_queues)
 
     def new[PayloadT](

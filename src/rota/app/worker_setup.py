@@ -43,9 +43,9 @@ class _Clients(Protocol):
     @property
     def target(self) -> Target: ...
     @property
-    def exec_servers(self) -> ExecServers: ...
+    def _exec_servers(self) -> ExecServers: ...
     @property
-    def sessions(self) -> Sessions: ...
+    def _sessions(self) -> Sessions: ...
     @property
     def _compute(self) -> ComputeClients: ...
 
@@ -98,14 +98,14 @@ def new_worker(
             consumer=consumer,
             exec_machines=partial(_exec_machines, clients._compute),
         ),
-        commands=lambda: clients.exec_servers,
-        sessions=lambda: clients.sessions,
-        built_in=None if settings_module.WEBHOOK_KIND in app.handlers else WebhookKind.of(webhook_settings),
+        commands=lambda: clients._exec_servers,
+        sessions=lambda: clients._sessions,
+        built_in=None if settings_module.WEBHOOK_KIND in app._handlers else WebhookKind.of(webhook_settings),
         journals=_journals_of(settings, has_own_sessions=clients._compute.sessions.replacement is not None),
     )
     if metering is not None:
         # A handler may use exec servers although its kind declares no services.
-        metering.exec_stats = lambda: _exec_stats(clients._compute, worker.loop)
+        metering.exec_stats = lambda: _exec_stats(clients._compute, worker._loop)
     _bind_to_exec_servers(app, clients, worker)
     return worker
 
@@ -116,7 +116,7 @@ def update_worker(worker: WorkerHandle, app: Declarations) -> None:
 
 
 def _handlers_of(app: Declarations) -> dict[str, Handler]:
-    handlers = in_children(app.taken(), app=app) if app.settings.pool == "process" else app.taken()
+    handlers = in_children(app._taken(), app=app) if app.settings.pool == "process" else app._taken()
     if included := app._blueprint_kinds & handlers.keys():
         # A blueprint's module does not import the app, which its tasks need in a child process to enqueue.
         with suppress(SettingsError):
@@ -127,7 +127,7 @@ def _handlers_of(app: Declarations) -> dict[str, Handler]:
 
 
 def _declared_by(app: Declarations) -> Mapping[str, DeclaredKind]:
-    return declared_kinds([handler.kind for handler in app.handlers.values()], table=app.settings.roles)
+    return declared_kinds([handler.kind for handler in app._handlers.values()], table=app.settings.roles)
 
 
 def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:
@@ -146,7 +146,7 @@ def _exec_machines(compute: ComputeClients) -> tuple[str, ...]:
 
 def _bind_to_exec_servers(app: Declarations, clients: _Clients, worker: Worker) -> None:
     """Limits the claims of kinds that need exec servers to this worker's share of the servers' slots."""
-    services = {name: handler.kind.exec for name, handler in app.handlers.items() if handler.kind.exec}
+    services = {name: handler.kind.exec for name, handler in app._handlers.items() if handler.kind.exec}
     if not services:
         return
     if clients._compute.exec_servers.replacement is None:
@@ -155,17 +155,17 @@ def _bind_to_exec_servers(app: Declarations, clients: _Clients, worker: Worker) 
         clients._compute.new_exec_servers()
 
     def room(kind: str, running: Mapping[str, int]) -> int:
-        servers = clients.exec_servers
-        servers.watch(worker.look_again)
+        servers = clients._exec_servers
+        servers.watch(worker._look_again)
         return servers.room(kind, services=services, running=running)
 
     def waiting() -> set[str]:
         # The object that was passed to `use_exec_servers` need not have this method.
-        return set(getattr(clients.exec_servers, "waiting_jobs", set)())
+        return set(getattr(clients._exec_servers, "waiting_jobs", set)())
 
     for name in services:
-        worker.allow(name, ExecShare(name, worker.running, partial(room, name), waiting))
-    worker.stands(lambda: clients.exec_servers.standing(services))
+        worker._allow(name, ExecShare(name, worker.running, partial(room, name), waiting))
+    worker._report_capacity(lambda: clients._exec_servers.standing(services))
 
 
 def _journals_of(settings: Settings, *, has_own_sessions: bool) -> Journals:

@@ -137,7 +137,7 @@ async def _start(site: Console, app: App) -> None:
     while True:
         try:
             await site.start()
-            has_accounts = await Accounts(await app.database()).exist()
+            has_accounts = await Accounts(await app._database()).exist()
             break
         except SettingsError:
             raise  # Waiting would not cure an invalid DSN.

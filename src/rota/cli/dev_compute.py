@@ -101,7 +101,7 @@ class DevCompute:
                 "ROTA_GATEWAY_ADDRESS": self._url,
             }
             runner = {
-                "ROTA_RUNNER_CREDENTIAL": await self._credential(Devices(await home.database())),
+                "ROTA_RUNNER_CREDENTIAL": await self._credential(Devices(await home._database())),
                 "ROTA_RUNNER_STATE": str(self._folder / "runner"),
                 "ROTA_RUNNER_NAME": "dev",
                 "ROTA_RUNNER_GATEWAY": self._url.replace("http", "ws"),

@@ -40,7 +40,7 @@ class DevProgram:
         self._configured = read_settings()
         self._environ, modules = dict(os.environ), set(sys.modules)
         self.app = load_app(name, dsn=dsn)
-        self.app.taken()
+        self.app._taken()
         self._modules = [module for key, module in list(sys.modules.items()) if key not in modules]
 
     def watcher(self, *, data_folder: Path | None) -> SourceWatcher:

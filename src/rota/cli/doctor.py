@@ -41,7 +41,7 @@ def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> Non
 
     async def run() -> list[Check]:
         try:
-            checks = await run_checks(await program.database(), program.settings)
+            checks = await run_checks(await program._database(), program.settings)
             return checks + await check_exec_servers(program.settings) + await check_local_mode(program.settings)
         finally:
             await program.stop()
@@ -62,7 +62,7 @@ async def _check_each(program: App, names: list[str]) -> dict[str, list[Check]]:
 
     async def check(name: str) -> list[Check]:
         try:
-            database = await program.on(name).database()
+            database = await program.on(name)._database()
             (identity,) = await Statements(database, "rota.queue.monitor.io.sql").fetch("identity.sql")
             names_by_identity.setdefault(tuple(identity), []).append(name)
             return await run_checks(database, program.on(name).settings)

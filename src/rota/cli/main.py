@@ -44,7 +44,6 @@ COMMANDS: Final = {
         },
     ),
     "schedules": Entry("queue.schedules", "app", "List, run, pause and create schedules."),
-    "passes": Entry("queue.passes", "app", "List, run and pause the schedules in the code."),
     "console": Entry("console", "console", "Serve the web console and the admin API.", needs_posix=True),
     "top": Entry("queue.top", "top", "Show a live view of the queue and the workers."),
     "errors": Entry("queue.errors", "errors", "List failures grouped by cause, or show one group."),
@@ -111,10 +110,7 @@ SECTIONS: Final = {
     "Exec servers and runners": ("execserver", "exec", "slots", "config", "gateway", "runner"),
     "Other commands": ("demo", "completion"),
 }
-"""How `rota --help` lists the commands that are not hidden."""
-
-OPTION_ALIASES: Final = {"kind": "task"}
-"""Other names that every command accepts for an option, and that its help does not list."""
+"""How `rota --help` lists the commands."""
 
 
 class _Root(LazyGroup):
@@ -129,10 +125,7 @@ app = typer.Typer(
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     add_completion=False,
-    context_settings={
-        "help_option_names": ["--help", "-h"],
-        "token_normalize_func": lambda name: OPTION_ALIASES.get(name, name),
-    },
+    context_settings={"help_option_names": ["--help", "-h"]},
     rich_markup_mode=None,
 )
 

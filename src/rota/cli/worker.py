@@ -227,7 +227,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     if not supervised:
         service.configure(app.settings, metrics_port=app.settings.metrics_port)
         # Report invalid settings once here, instead of in every worker process or after a wait for the database.
-        app.taken()
+        app._taken()
         service.require_dsn(app.settings)
     if alone or not covered(app.settings):
         app.settings.require_dsn()
@@ -293,7 +293,7 @@ def _list_tasks(app: App) -> None:
     if served.queues is not None:
         log.show(f"queues: {', '.join(served.queues)}")
     # Every Celery app has built-in tasks, such as celery.chord.
-    names = sorted(name for name in app.taken().keys() - (served.guests or ()) if not name.startswith("celery."))
+    names = sorted(name for name in app._taken().keys() - (served.guests or ()) if not name.startswith("celery."))
     for line in textwrap.wrap(", ".join(names), break_long_words=False, break_on_hyphens=False):
         log.show(f"tasks: {line}")
     schedules = [(name, app._passes[name].schedule) for name in names if name in app._passes]
@@ -347,7 +347,7 @@ def _checked_limits(limits: dict[str, int | str | None]) -> dict[str, int]:
 
 def setup_logging(app: App, program: str | None) -> None:
     """Sets up logging after the application has been imported. `program` is its name on the command line."""
-    modules = [program or "", *(handler.function.__module__ or "" for handler in app.handlers.values())]
+    modules = [program or "", *(handler.function.__module__ or "" for handler in app._handlers.values())]
     packages = {re.split(r"[.:]", module)[0] for module in modules}
     log.setup_for_program(app.settings.log_format, app.settings.log_level, packages=packages)
 
@@ -436,7 +436,7 @@ async def work(
     elif not await service.wait_for_database(app.start, stopping):
         await app.stop()
         return 0
-    if not app.handlers and not is_configured(app.settings):
+    if not app._handlers and not is_configured(app.settings):
         await _deliver_only_webhooks(app)
     this_worker = app.worker(ends_process=True, metering=metering)
     this_worker._set_burst(burst)

@@ -61,7 +61,7 @@ class WorkerHealth:
     def follow(self, worker: Worker) -> None:
         """Takes the readiness from this worker."""
         self.service.unready = self._unless_restarting(lambda: worker.unready)
-        worker.on_readiness_change = lambda: self._report(worker.unready or READY)
+        worker._on_readiness_change = lambda: self._report(worker.unready or READY)
         if self._pipe is not None:
             worker._ask_for_replacement = self._ask_for_replacement
 

@@ -113,14 +113,14 @@ async def serve_metrics(
 
 def _queue_metrics(app: App, read_stats: ReadStats) -> QueueMetrics:
     async def query_snapshot(ended: bool) -> QueueSnapshot:
-        database = await app.database()
+        database = await app._database()
         queries = MonitorQueries(database)
         orphans = sorted({orphan.kind for orphan in await Store(database).orphan_kinds()})
         counts, demanded = await queries.counts(ended=ended), await queries.demanded(orphans)
         resting = await MachineStore(database).resting()
         return QueueSnapshot(counts, orphans, demanded, (await queries.queues()).queues, resting)
 
-    initial = zeros(app.handlers, exec_calls=bool(app.settings.exec_addresses))
+    initial = zeros(app._handlers, exec_calls=bool(app.settings.exec_addresses))
     return QueueMetrics(lambda: add_up([initial, read_stats()]), query_snapshot)
 
 

@@ -272,7 +272,7 @@ class Workspace(Protocol):
 
 @runtime_checkable
 class Workspaces(Protocol):
-    """Opens workspaces. A replacement for `App.sessions` needs this method only if handlers use `ctx.workspace`."""
+    """Opens workspaces. A replacement for the sessions needs this method only if handlers use `ctx.workspace`."""
 
     def workspace(self, request: WorkspaceRequest) -> AbstractAsyncContextManager[Workspace]:
         """Returns a context manager that opens the workspace and restores the files in its journal.

@@ -45,7 +45,7 @@ class Fixed:
         """Returns `seconds`, whatever the number of tries."""
         return self.seconds
 
-    def faults(self) -> Iterable[tuple[bool, str]]:
+    def _faults(self) -> Iterable[tuple[bool, str]]:
         """Yields each validation condition, with the message to use if it is false."""
         yield is_number(self.seconds, 0, WAIT_S_MAX), f"has retry={self!r}; give seconds from 0 to {WAIT_S_MAX:,.0f}"
 
@@ -79,7 +79,7 @@ class Exponential:
         wait = min(self.cap_s, self.first_s * 2.0 ** min(max(tries, 1) - 1, 60))
         return min(self.cap_s, wait * (1 + self.jitter * (2 * random.random() - 1)))
 
-    def faults(self) -> Iterable[tuple[bool, str]]:
+    def _faults(self) -> Iterable[tuple[bool, str]]:
         """Yields each validation condition, with the message to use if it is false."""
         waits = is_number(self.first_s, 0, WAIT_S_MAX) and is_number(self.cap_s, 0, WAIT_S_MAX)
         yield waits, f"has retry={self!r}; give first_s and cap_s from 0 to {WAIT_S_MAX:,.0f} seconds"
@@ -89,7 +89,7 @@ class Exponential:
 def policy_faults(policy: Any) -> Iterable[tuple[bool, str]]:
     """Yields each validation condition for a kind's `retry`, with the message to use if it is false."""
     if isinstance(policy, Fixed | Exponential):
-        yield from policy.faults()
+        yield from policy._faults()
     elif is_number(policy, 0, 999, whole=True):
         advice = f"for that many retries write max_tries={policy + 1}, or for a delay retry=rota.Fixed({policy})"
         yield False, f"has retry={policy}; {advice}"

@@ -920,7 +920,7 @@ class Settings:
             SettingsError: None of them names a PostgreSQL database, or there are several and none is selected.
         """
         if self.databases or self.database:
-            self.check_databases()
+            self._check_databases()
             if (name := named.selected(self.database, self.databases)) is None:
                 raise named.not_selected(self.databases)
             return self.databases[name]
@@ -935,7 +935,7 @@ class Settings:
             + "".join(f" {advice}" for advice in unread_settings(URL_VARIABLE, "PGHOST", "PGDATABASE"))
         )
 
-    def check_databases(self) -> None:
+    def _check_databases(self) -> None:
         """Checks that the settings for named databases agree with each other.
 
         Raises:

@@ -128,7 +128,7 @@ def load(
     if "concurrency" in values and collected.values["concurrency"].place is None:
         values["role_concurrency"] = {}
     settings = Settings(**values, fallback_dsn=_fallback_dsn(environ))
-    settings.check_databases()
+    settings._check_databases()
     if settings.heartbeat_s > settings.lease_s / 2:
         raw = collected.values.get("heartbeat_s") or collected.values["lease_s"]
         raise raw.invalid(

@@ -1,4 +1,4 @@
-"""The backend that sends an app's calls to an in-memory queue. `App.use_queue` installs it.
+"""The backend that sends an app's calls to an in-memory queue. `App._use_queue` installs it.
 
 The transaction of a `conn` argument is ignored: a job exists as soon as it is enqueued. A duplicate enqueue and the
 sends that follow it with the same `conn` count as one transaction.

@@ -66,9 +66,9 @@ async def drain(
 
 
 async def _drain(app: App, *, timeout_s: float, left_s: float, replay_steps: bool) -> None:
-    store = Store(await app.database(), served=app._served())
-    kinds = [*app.taken(), *([WEBHOOK_KIND] if WebhookKind.of(app.settings) else [])]
-    skipping = [name for name, handler in app.taken().items() if not handler.kind.is_periodic]
+    store = Store(await app._database(), served=app._served())
+    kinds = [*app._taken(), *([WEBHOOK_KIND] if WebhookKind.of(app.settings) else [])]
+    skipping = [name for name, handler in app._taken().items() if not handler.kind.is_periodic]
     try:
         async with asyncio.timeout(timeout_s):
             while True:
@@ -91,7 +91,7 @@ async def _work(app: App, store: Store, kinds: Sequence[str], *, replay_steps: b
     worker = app.worker()
     worker._executor.idle_runs.in_test = True
     if replay_steps:
-        worker.replay_steps()
+        worker._replay_steps()
     working = asyncio.create_task(worker.run())
     try:
         while not working.done() and not await _is_idle(store, kinds):

@@ -79,7 +79,7 @@ class Memory:
         self._warned: set[Any] = set()
         self._store = MemoryStore(clock=clock, random=self._random)
         self._store.rows.on_run_after = self._on_run_after
-        self._picker = JobPicker(self._store, app.handlers, app.settings.roles)
+        self._picker = JobPicker(self._store, app._handlers, app.settings.roles)
         self._draining = False
         self._job_pools = None if dsn is None else LoopLocal(lambda: _job_pool(app, dsn))
         self.desk = MemoryBackend(
@@ -289,11 +289,11 @@ class Memory:
 
     # Passes
 
-    def add_passes(self) -> None:
+    def _add_passes(self) -> None:
         """Registers the schedules in the app's code as a worker does, and enqueues the first run of each."""
         if isinstance(self.clock, PresentClock):
             self.clock.prefer_fixed_start()
-        self._picker.passes = self._app.passes
+        self._picker.passes = self._app._passes
         self._picker.sync_passes(now=self.clock())
 
     # Internals
@@ -355,7 +355,7 @@ class Memory:
             )
 
     async def _run(self, job: ClaimedJob, hooks: MemoryHooks, call: Call, *, reraise: bool) -> Ran:
-        handler, lease = handler_for(job, self._app.handlers[job.kind]), job.lease
+        handler, lease = handler_for(job, self._app._handlers[job.kind]), job.lease
         if handler.kind.at_most_once:
             self._store.record_start(lease, once=True)
             job = transitions.as_started(job, kind=handler.kind)
@@ -439,9 +439,9 @@ class Memory:
         return store
 
     def _handler(self, kind: str) -> Handler:
-        handler = self._app.handlers.get(kind)
+        handler = self._app._handlers.get(kind)
         if handler is None:
-            known = ", ".join(sorted(self._app.handlers)) or "none"
+            known = ", ".join(sorted(self._app._handlers)) or "none"
             raise EnqueueError(f"This app has no task {kind!r}. Its tasks: {known}.")
         return handler
 
@@ -461,7 +461,7 @@ class Memory:
             self.answers,
             cancel_asked,
             moved,
-            lambda: self._app.sessions,
+            lambda: self._app._sessions,
             self._job_pools,
             self.desk.batch_reader,
             store.steps,
@@ -531,7 +531,6 @@ def in_memory(
     *,
     clock: FakeClock | None = None,
     schedules: bool = False,
-    passes: bool = False,
     runs_at_once: bool = False,
     dsn: str | None = None,
     replay_steps: bool = False,
@@ -546,7 +545,6 @@ def in_memory(
         clock: The queue's clock. By default, it starts at the present, or with `schedules` at noon UTC on
             1 January 2030.
         schedules: Registers the schedules in the app's code, so that `drain(for_s=…)` runs them.
-        passes: Another name for `schedules`.
         runs_at_once: Runs each due job before `enqueue` returns, like Celery's eager mode.
         dsn: The test database that `ctx.connection()` connects to. It needs only your own tables.
         replay_steps: Ends a run after each step that it records, and runs the task again from its first line. This
@@ -559,15 +557,15 @@ def in_memory(
         SettingsError: A task or a setting is invalid.
     """
     queue = Memory(app, clock=clock or PresentClock(), runs_at_once=runs_at_once, dsn=dsn, replay_steps=replay_steps)
-    if schedules or passes:
-        queue.add_passes()
-    desk, servers = app.use_queue(queue.desk), app.use_exec_servers(queue.answers)
-    events = app.webhooks.record_events(queue.events)
+    if schedules:
+        queue._add_passes()
+    desk, servers = app._use_queue(queue.desk), app.use_exec_servers(queue.answers)
+    events = app.webhooks._record_events(queue.events)
     try:
         yield queue
     finally:
-        app.webhooks.record_events(events)
-        app.use_queue(desk)
+        app.webhooks._record_events(events)
+        app._use_queue(desk)
         app.use_exec_servers(servers)
 
 

@@ -35,15 +35,15 @@ PAGES = (
 TENANTS_PAGES = ("/", "/jobs", "/errors", "/queues", "/workflows")
 FILTERS = {
     "": JobFilter(),
-    "--kind rare": JobFilter(kinds=("rare",)),
+    "--task rare": JobFilter(kinds=("rare",)),
     "--tenant tiny": JobFilter(tenant="tiny"),
     "--state cancelled": JobFilter(states=(State.CANCELLED,)),
     "--state running": JobFilter(states=(State.LEASED,)),
     "--older 6d": JobFilter(older_s=6 * DAY_S),
     "--older 8d": JobFilter(older_s=8 * DAY_S),
-    "--newer 10m": JobFilter(newer_s=600),
-    "--older 5d --newer 6d": JobFilter(older_s=5 * DAY_S, newer_s=6 * DAY_S),
-    "--older 1d --kind rare": JobFilter(kinds=("rare",), older_s=DAY_S),
+    "--since 10m": JobFilter(newer_s=600),
+    "--older 5d --since 6d": JobFilter(older_s=5 * DAY_S, newer_s=6 * DAY_S),
+    "--older 1d --task rare": JobFilter(kinds=("rare",), older_s=DAY_S),
     "--older 1d --tenant tiny": JobFilter(tenant="tiny", older_s=DAY_S),
     "--older 6d --state failed": JobFilter(states=(State.FAILED,), older_s=6 * DAY_S),
 }
@@ -71,7 +71,7 @@ async def statements_of_readers(dsn: str) -> dict[str, list[Sent]]:
 
     app = rota.App(dsn=dsn)
     async with serving(app) as site:
-        store = Store(await app.database())
+        store = Store(await app._database())
         (examples,) = await store.database.fetch(EXAMPLES)
         with mock.patch.object(LoopState, "cached", uncached):
             for tenant, paths in ((None, PAGES), ("tiny", TENANTS_PAGES), ("tenant1", TENANTS_PAGES)):

@@ -174,7 +174,7 @@ class PostgresQueue(Queue):
 
     @asynccontextmanager
     async def started(self) -> AsyncIterator[None]:
-        self._store: Store = await self.app.store()
+        self._store: Store = await self.app._store()
         # The triggers must not take the test's changes for those of a job.
         settings = {"session_replication_role": "replica"}
         self._conn = await asyncpg.connect(self._dsn, server_settings=settings)
@@ -244,7 +244,7 @@ class PostgresQueue(Queue):
 
     async def _next_due(self) -> float:
         """Returns the minute at which the worker next has something to do."""
-        poll = await self._store.poll(list(self.app.handlers), holder=self._worker.holder)
+        poll = await self._store.poll(list(self.app._handlers), holder=self._worker.holder)
         waits_s = [wait_s for wait_s in (poll.next_due_s, poll.conditions_due_s) if wait_s is not None]
         return self.minute() + min(waits_s, default=float("inf")) / 60
 
@@ -252,7 +252,7 @@ class PostgresQueue(Queue):
         """Lets the worker claim the due jobs, and waits until their runs have ended."""
         await self._store.admit()
         # The times of the jobs have moved behind the worker's cursors.
-        self._worker._claimer.returned(self.app.handlers)
+        self._worker._claimer.returned(self.app._handlers)
         async with asyncio.timeout(WAIT_S):
             await self._set_intake(is_open=True)
             await self._set_intake(is_open=False)

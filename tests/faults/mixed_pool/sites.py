@@ -47,7 +47,7 @@ class Site:
         await store.write("good.y4m", video, content_type="video/x-yuv4mpeg")
         await store.write("corrupt.y4m", b"YUV4MPEG2 W0 H0\n", content_type="video/x-yuv4mpeg")
         async with rota.App(settings=self.fabric.settings) as app:
-            return str(await Devices(await app.database()).new_credential())
+            return str(await Devices(await app._database()).new_credential())
 
     def start(self, name: str, args: Sequence[str], environ: Mapping[str, str]) -> Program:
         """Starts a `rota` command, which ends with the site."""

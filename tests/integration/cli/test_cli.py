@@ -153,11 +153,11 @@ def test_invalid_options_are_rejected(rota: Rota) -> None:
     cases: list[tuple[tuple[str, ...], str]] = [
         (("--state", "sleeping"), "Invalid value for '--state'"),
         (("--older", "soon"), "--older: 'soon' is not a valid age: use a duration such as 30s"),
-        (("--newer", "99999999999d"), "--newer: '99999999999d' is more than a hundred years"),
+        (("--since", "99999999999d"), "--since: '99999999999d' is more than a hundred years"),
         (("--limit", "0"), "Invalid value for '--limit'"),
         (("--limit", "10001"), "Invalid value for '--limit'"),
         (("--limit", "few"), "Invalid value for '--limit'"),
-        (("--after", "last"), "Invalid job id 'last'"),
+        (("--cursor", "last"), "Invalid job id 'last'"),
         (("--schema", "Rota"), "Invalid --schema 'Rota': use up to 41 lower-case letters"),
         (("--schema", "pg_x"), "Invalid --schema 'pg_x'"),
         (("--colour", "red"), "No such option: --colour"),

@@ -30,7 +30,7 @@ def test_groups_are_listed_and_shown(rota):
     job_id = at(rota.dsn, fail_twice)
     assert rota("errors", "--since", "1h", "--failed").out.splitlines()[1].split()[:4] == [GROUP, "mail", "2", "1"]
     assert rota("errors", "--tenant", "other").out == "No errors match.\n"
-    (group,) = json.loads(rota("errors", "--json", "--kind", "mail", "--order", "TRIES").out)["groups"]
+    (group,) = json.loads(rota("errors", "--json", "--task", "mail", "--order", "TRIES").out)["groups"]
     assert (group["fingerprint"], group["error_class"], group["failed_tries"]) == (GROUP, BOUNCED.error_class, 2)
     assert json.loads(rota("errors", GROUP, "--json").out)["traceback"] == BOUNCED.traceback
 

@@ -1,4 +1,4 @@
-"""The commands `rota passes`, `rota pause` and `rota resume`, and workers with roles."""
+"""The commands `rota schedules`, `rota pause` and `rota resume`, and workers with roles."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -68,9 +68,9 @@ def builder(rota: Rota, psql: Psql) -> Iterator[None]:
 
 
 def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
-    assert rota("passes", "list").out.startswith("No schedules")
+    assert rota("schedules", "list", "--in-code").out.startswith("No schedules")
     with builder(rota, psql):
-        nightly, sweep = rota.json("passes", "list")
+        nightly, sweep = rota.json("schedules", "list", "--in-code")
         assert (nightly["name"], nightly["schedule"], nightly["taken"]) == (
             "nightly",
             "cron 0 3 * * * Europe/Berlin",
@@ -79,38 +79,32 @@ def test_passes_are_listed_and_run(rota: Rota, psql: Psql) -> None:
         assert (sweep["name"], sweep["priority"], sweep["taken"], sweep["paused"]) == ("sweep", 10, True, False)
         assert sweep["open"]["state"] == "queued" and sweep["open"]["run_after"] == sweep["due_at"]
 
-        (answer,) = rota.json("passes", "run", "sweep")
+        (answer,) = rota.json("schedules", "run", "sweep", "--in-code")
         until(lambda: state_of(rota, psql, answer["id"]) == "done", "the extra run")
-        after = rota.json("passes", "list")[1]
+        after = rota.json("schedules", "list", "--in-code")[1]
         assert after["due_at"] == after["open"]["run_after"] == sweep["due_at"], "the scheduled run is unchanged"
-    refused(rota("passes", "run", "sweep", "weep"), "There is no schedule 'weep' in the code.", status=1)
+    refused(rota("schedules", "run", "weep", "--in-code"), "There is no schedule 'weep' in the code.", status=1)
 
 
 def test_passes_are_paused_and_resumed(rota: Rota, psql: Psql) -> None:
     with builder(rota, psql):
-        paused = rota("passes", "pause", "sweep", "nightly", "--note", "Moving house", "--for", "2h")
-        assert (paused.status, paused.out) == (0, "sweep is paused.\nnightly is paused.\n")
-        listed = rota("passes", "list").out.splitlines()
+        paused = rota("schedules", "pause", "nightly")
+        assert (paused.status, paused.out) == (0, "nightly is paused.\n")
+        (pause,) = rota.json("schedules", "pause", "sweep", "--in-code")
+        assert (pause["scope"], pause["name"], pause["until"]) == ("kind", "sweep", None)
+        listed = rota("schedules", "list", "--in-code").out.splitlines()
         assert "paused, no live worker runs it" in listed[1] and listed[2].endswith("paused")
-        (pause,) = rota.json("passes", "pause", "sweep", "--note", "Moving house again")
-        assert (pause["scope"], pause["name"], pause["note"], pause["until"]) == (
-            "kind",
-            "sweep",
-            "Moving house again",
-            None,
-        )
-        assert rota.json("passes", "resume", "sweep") == [{"pass": "sweep", "was_paused": True}]
-        again = rota("passes", "resume", "sweep", "nightly")
-        assert (again.status, again.out) == (1, "sweep was not paused.\nnightly is resumed.\n")
-    refused(rota("passes", "pause", "sweep", "--for", "soon"), "--for: 'soon' is not a valid age", status=2)
+        assert rota.json("schedules", "resume", "sweep", "--in-code") == [{"pass": "sweep", "was_paused": True}]
+        again = rota("schedules", "resume", "sweep")
+        assert (again.status, again.out) == (1, "sweep was not paused.\n")
 
 
 def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:
     due_at = datetime.now(UTC) + timedelta(hours=1)
     at(rota.dsn, lambda store: store.put_pass(PutPeriodic("hourly", Declared("every 3600 s"), due_at, None)))
-    (row,) = rota.json("passes", "list")
+    (row,) = rota.json("schedules", "list", "--in-code")
     assert (row["name"], row["taken"], row["open"]["state"]) == ("hourly", False, "queued")
-    assert "no live worker runs it" in rota("passes", "list").out
+    assert "no live worker runs it" in rota("schedules", "list", "--in-code").out
 
 
 def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -> None:

@@ -138,7 +138,7 @@ async def states(store: Store) -> list[State]:
 
 def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
     ids = at(rota.dsn, five_failed_jobs)
-    call = ("jobs", "retry", "--failed", "--kind", "mail", "--since", "2h")
+    call = ("jobs", "retry", "--failed", "--task", "mail", "--since", "2h")
     unconfirmed = rota(*call)
     assert (unconfirmed.status, "mail: 4 failed" in unconfirmed.out) == (2, True)
     assert "4 failed jobs would run again: add --yes to retry them." in unconfirmed.err
@@ -148,12 +148,12 @@ def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
     assert done.out.splitlines()[:2] == ["mail: 4 failed", "3 queued"]
     assert done.out.splitlines()[2].startswith(f"{ids[3]} was not retried: job ")
     assert at(rota.dsn, states) == [*[State.QUEUED] * 3, State.FAILED, State.FAILED, State.QUEUED]
-    assert rota.json("jobs", "retry", "--failed", "--kind", "other", "--yes") == {
+    assert rota.json("jobs", "retry", "--failed", "--task", "other", "--yes") == {
         "failed": {"other": 1},
         "queued": 1,
         "held": [],
     }
-    nothing = rota("jobs", "retry", "--failed", "--kind", "other")
+    nothing = rota("jobs", "retry", "--failed", "--task", "other")
     assert (nothing.status, nothing.out) == (0, "No matching failed jobs.\n")
 
 
@@ -173,7 +173,7 @@ def test_a_bulk_retry_asks_for_confirmation(rota: Rota, answer: str, status: int
 def test_retry_rejects_conflicting_or_incomplete_options(rota: Rota) -> None:
     refused(rota("jobs", "retry"), "Give either job ids or --failed", status=2)
     refused(rota("jobs", "retry", "0197c0de", "--failed"), "Give either job ids or --failed", status=2)
-    refused(rota("jobs", "retry", "--kind", "mail"), "add --failed", status=2)
+    refused(rota("jobs", "retry", "--task", "mail"), "add --failed", status=2)
     refused(rota("jobs", "retry", "--failed", "--since", "soon"), "--since: 'soon' is not a valid age", status=2)
 
 

@@ -39,8 +39,8 @@ def test_kinds_of_workers_and_of_jobs_in_any_state_get_no_warning(rota: Rota):
 def test_other_commands_suggest_the_kind_too(rota: Rota, psql: Psql):
     psql(rota.dsn, "SELECT rota.enqueue('send_email')")
     for done in rota.each(
-        ("jobs", "list", "--kind", "send_emial", "--kind", "send_email"),
-        ("jobs", "retry", "--failed", "--kind", "send_emial"),
+        ("jobs", "list", "--task", "send_emial", "--task", "send_email"),
+        ("jobs", "retry", "--failed", "--task", "send_emial"),
     ):
         assert (done.status, done.err) == (0, f"rota: warning: {WARNING}\n")
     rota("pause", "send_email")
@@ -52,8 +52,10 @@ def test_other_commands_suggest_the_kind_too(rota: Rota, psql: Psql):
 def test_a_misspelled_pass_gets_a_suggestion(rota: Rota):
     (rota.folder / "nightly.py").write_text("import rota\napp = rota.App()\n@app.every(hours=1)\ndef clean_up(): ...")
     with rota.start("worker", "nightly:app", "--alone"):
-        until(lambda: rota.json("passes", "list"), "the pass")
-        for done in rota.each(*(("passes", command, "cleanup") for command in ("run", "pause", "resume"))):
+        until(lambda: rota.json("schedules", "list", "--in-code"), "the pass")
+        for done in rota.each(
+            *(("schedules", command, "cleanup", "--in-code") for command in ("run", "pause", "resume"))
+        ):
             refused(done, "There is no schedule 'cleanup' in the code. Did you mean clean_up?", status=1)
 
 
@@ -90,7 +92,7 @@ def test_a_listed_id_identifies_its_job_among_jobs_of_the_same_microsecond(rota:
     psql(rota.dsn, f"UPDATE rota.open_jobs SET kind = 'twin' WHERE id IN ('{ids[1]}', '{ids[2]}')")
     assert rota("jobs", "cancel", ids[1]).status == 0
     alone = psql(rota.dsn, f"SELECT id FROM rota.enqueue('{kind}')")
-    listed = on_terminal([*ROTA, "jobs", "list", "--kind", kind], rota, columns=80)
+    listed = on_terminal([*ROTA, "jobs", "list", "--task", kind], rota, columns=80)
     short = re.findall(r"[0-9a-f]{8}-[0-9a-f…-]+", listed)
     assert short == [alone[:18], ids[3][:23], ids[0]]
     assert [job["id"] for job in rota.json("jobs", "show", *short)] == [alone, ids[3], ids[0]]

@@ -86,9 +86,9 @@ def test_jobs_are_found_by_kind_state_tenant_and_age(rota: Rota) -> None:
     newest_first = [ids.waiting, ids.cancelled, ids.failed, ids.done, ids.leased, ids.queued]
     expected: dict[tuple[str, ...], list[JobId]] = {
         (): newest_first,
-        ("--kind", "mail"): [ids.done],
-        ("--kind", "mail", "--kind", "later"): [ids.waiting, ids.done],
-        ("--kind", "mail", "--state", "failed"): [],
+        ("--task", "mail"): [ids.done],
+        ("--task", "mail", "--task", "later"): [ids.waiting, ids.done],
+        ("--task", "mail", "--state", "failed"): [],
         ("--state", "failed"): [ids.failed],
         ("--state", "queued", "--state", "leased"): [ids.waiting, ids.leased, ids.queued],
         ("--state", "done", "--state", "cancelled", "--state", "expired"): [ids.cancelled, ids.done],
@@ -96,10 +96,9 @@ def test_jobs_are_found_by_kind_state_tenant_and_age(rota: Rota) -> None:
         ("--tenant", "acme", "--state", "leased"): [ids.leased],
         ("--tenant", "ACME"): [],
         ("--older", "35h"): [ids.leased, ids.queued],
-        ("--newer", "35h"): [ids.waiting, ids.cancelled, ids.failed, ids.done],
-        ("--older", "15h", "--newer", "2d", "--kind", "scan"): [ids.failed],
         ("--since", "35h"): [ids.waiting, ids.cancelled, ids.failed, ids.done],
-        ("--newer", "0"): [],
+        ("--older", "15h", "--since", "2d", "--task", "scan"): [ids.failed],
+        ("--since", "0"): [],
         ("--limit", "2"): newest_first[:2],
     }
     answers = rota.each(*(("jobs", "list", "--json", *options) for options in expected))
@@ -131,7 +130,7 @@ def test_a_list_has_one_line_per_job(rota: Rota) -> None:
     assert details[4].startswith(f"40 h ago    on {HOLDER}, last progress ")
     assert details[5] == "2 d ago"
     empty, none = rota.each(
-        ("jobs", "list", "--kind", "nothing"), ("jobs", "list", "--schema", "rota", "--tenant", "x")
+        ("jobs", "list", "--task", "nothing"), ("jobs", "list", "--schema", "rota", "--tenant", "x")
     )
     assert (empty.out, none.out) == ("No matching jobs.\n", "No matching jobs.\n")
 
@@ -181,7 +180,7 @@ def test_a_job_is_shown_even_if_python_cannot_parse_its_payload(rota: Rota, psql
     ).split()
     shown = rota.json("jobs", "show", *ids)
     assert [job["payload"] for job in shown] == [digits, deep, 3]
-    assert len(rota.json("jobs", "list", "--kind", "odd")["jobs"]) == 3
+    assert len(rota.json("jobs", "list", "--task", "odd")["jobs"]) == 3
 
 
 def test_paging_is_stable_while_jobs_are_added_and_deleted(rota: Rota) -> None:
@@ -202,11 +201,11 @@ def test_paging_is_stable_while_jobs_are_added_and_deleted(rota: Rota) -> None:
     at(rota.dsn, delete(old[2], old[4], new[0]))
     second = rota.json("jobs", "list", "--limit", "3", "--cursor", first["next"])
     assert shown_ids(second) == [old[3], old[5], old[6]], "the cursor's job and one job of the page were deleted"
-    third = rota.json("jobs", "list", "--limit", "3", "--after", second["next"])
+    third = rota.json("jobs", "list", "--limit", "3", "--cursor", second["next"])
     assert shown_ids(third) == old[7:] and third["next"] is None
-    digits = rota.json("jobs", "list", "--limit", "3", "--after", str(old[3])[:18])
+    digits = rota.json("jobs", "list", "--limit", "3", "--cursor", str(old[3])[:18])
     assert shown_ids(digits) == [old[5], old[6], old[7]], "the first digits are enough"
-    last = rota.json("jobs", "list", "--limit", "3", "--after", str(old[8]))
+    last = rota.json("jobs", "list", "--limit", "3", "--cursor", str(old[8]))
     assert last == {"jobs": [], "next": None}
 
 
@@ -363,7 +362,7 @@ def test_move_changes_queued_jobs_and_exits_with_1_for_others(rota: Rota) -> Non
         ("jobs", "move", str(ids.leased), "--priority", "1"),
         ("jobs", "move", str(ids.done), "--priority", "1"),
         ("jobs", "move", str(ids.queued)),
-        ("jobs", "move", str(ids.queued), "--after", "soon"),
+        ("jobs", "move", str(ids.queued), "--delay", "soon"),
     )
     assert (moved.status, moved.out) == (0, f"{ids.queued} was moved\n")
     assert (later.status, later.out) == (0, f"{ids.waiting} was moved\n")

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.ci
 CASES = {
     "rota jo": ["jobs"],
     "rota jobs de": ["delete"],
-    "rota --env-file x jobs cancel --kind add --dr": ["--dry-run"],
+    "rota --env-file x jobs cancel --task add --dr": ["--dry-run"],
     "rota jobs list --state fa": ["failed"],
     "rota runner cred": ["credential", "credits"],
     "rota completion z": ["zsh"],

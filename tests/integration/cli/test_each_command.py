@@ -67,7 +67,7 @@ def test_jobs_are_found_moved_cancelled_and_deleted_by_a_filter(rota, dsn):
     add_schedule_of_the_code(dsn, "report")
     (report,) = rota.ids()
     seven, eight = add(dsn, NewJob("mail", '{"user": 7}'), NewJob("mail", '{"user": 8}'))
-    assert rota.ids("--payload user=7 --newer 1h") == [seven]
+    assert rota.ids("--payload user=7 --since 1h") == [seven]
     assert rota.ids("--older 1h") == []
     rota("jobs move --payload user=8 --to-queue slow --yes")
     assert rota.ids("--queue slow") == [eight]

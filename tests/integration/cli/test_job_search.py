@@ -31,7 +31,7 @@ def test_a_payload_search_says_how_far_it_looked_and_can_be_continued(rota, migr
         "examined": 60,
         "partial": True,
     }
-    rest = json.loads(rota(*search, "--json", "--after", said.split()[-1]).out)
+    rest = json.loads(rota(*search, "--json", "--cursor", said.split()[-1]).out)
     (found,) = rest["jobs"]
     assert found["id"] == psql(migrated_dsn, "SELECT id FROM rota.jobs WHERE payload->>'order' = '30'")
     assert (rest["next"], rest["examined"], rest["partial"]) == (None, 40, False)

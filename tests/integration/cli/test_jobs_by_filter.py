@@ -25,11 +25,11 @@ def counts(rota, psql):
 
 
 def test_only_the_matching_jobs_are_cancelled_and_deleted(rota, psql, counts):
-    done = rota("jobs", "cancel", "--kind", "a", "--payload", "n=1", "--reason", "odd", "--yes")
+    done = rota("jobs", "cancel", "--task", "a", "--payload", "n=1", "--reason", "odd", "--yes")
     assert (done.status, done.out) == (0, "Found 600 jobs: 600 queued.\n600 cancelled\n")
     assert psql(rota.dsn, "SELECT DISTINCT last_error, payload->'n' FROM rota.ended_jobs") == "odd|1"
     assert rota("jobs", "delete", "--older", "1h", "--yes").out == "No matching jobs.\n"
-    assert rota.json("jobs", "delete", "--kind", "a", "--yes") == {
+    assert rota.json("jobs", "delete", "--task", "a", "--yes") == {
         "matched": 1200,
         "states": {"queued": 600, "cancelled": 600},
         "outcomes": {"deleted": 1200},
@@ -51,14 +51,14 @@ def test_the_next_run_of_a_periodic_task_matches_only_by_its_kind(rota, psql):
     assert rota("jobs", "cancel", "--state", "queued", "--yes").out == "Found 1 job: 1 queued.\n1 cancelled\n"
     assert rota("jobs", "delete", "--all", "--yes").out == "Found 1 job: 1 cancelled.\n1 deleted\n"
     assert psql(rota.dsn, queued) == "report"
-    assert rota("jobs", "cancel", "--kind", "report", "--yes").out == "Found 1 job: 1 queued.\n1 cancelled\n"
+    assert rota("jobs", "cancel", "--task", "report", "--yes").out == "Found 1 job: 1 queued.\n1 cancelled\n"
 
 
 def test_nothing_changes_without_a_clear_selection_and_a_confirmation(rota, counts):
     before = counts()
     cases = {
         ("delete", "--yes"): "give job ids, a filter",
-        ("cancel", "0197c0de", "--kind", "a"): "not both",
+        ("cancel", "0197c0de", "--task", "a"): "not both",
         ("delete", "0197c0de", "--dry-run"): "--dry-run counts",
         ("cancel", "--all", "--children", "--yes"): "--children works with job ids only",
         ("delete", "--state", "running", "--yes"): "Cancel a running job before",
@@ -100,7 +100,7 @@ def test_an_interrupt_stops_between_two_transactions(rota, psql, counts):
         "CREATE TRIGGER hold BEFORE DELETE ON rota.ended_jobs EXECUTE FUNCTION hold()",
     )
     sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"
-    with rota.start("jobs", "delete", "--kind", "a", "--yes", "--json") as command:
+    with rota.start("jobs", "delete", "--task", "a", "--yes", "--json") as command:
         until(lambda: psql(rota.dsn, sleeping), "the first transaction")
         command.signal(signal.SIGINT)
         psql(rota.dsn, "INSERT INTO rota.gate DEFAULT VALUES")

@@ -88,7 +88,7 @@ async def test_a_job_is_added_after_others(jobs, rota, tmp_path):
     (tmp_path / "jobs.jsonl").write_text("\n".join(map(json.dumps, lines)))
     added = json.loads(rota("jobs", "add", "--file", "jobs.jsonl", "--after", str(first.id)[:23], "--json"))
     both, tolerant = (job["id"] for job in added)
-    assert "still waits for 2 earlier jobs" in rota("jobs", "move", both, "--after", "0s")
+    assert "still waits for 2 earlier jobs" in rota("jobs", "move", both, "--delay", "0s")
     await first.end(Outcome.FAILED)
     assert f"cancelled again: It was to run after job {first.id}" in rota("jobs", "retry", both, status=1)
     assert str((await jobs.claim("order")).id) == tolerant

@@ -96,7 +96,7 @@ async def test_the_command_retries_by_filter(jobs, rota):
 
 @pytest.mark.ci
 async def test_commands_that_change_jobs_refuse_an_empty_filter(jobs, rota):
-    for option in ("--kind", "--tenant", "--state", "--older", "--newer", "--payload"):
+    for option in ("--task", "--tenant", "--state", "--older", "--since", "--payload"):
         rota("jobs", "delete", option, "", "--yes", status=2)
     for command in ("pause", "resume", "jobs cancel", "jobs retry --failed"):
         assert "it is empty" in rota(*command.split(), "--tenant", " ", status=2)

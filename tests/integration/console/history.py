@@ -64,7 +64,7 @@ async def fill(site: Site, *, database: str | None = None) -> dict[str, Owned]:
         await create("/tokens", name=f"{tenant} {MARKUP}")
         await create("/pauses", scope="tenant", name=tenant, note=f"{tenant} {MARKUP}")
         code = await create("/runners/pairing-codes", tenant=tenant, name=f"{tenant} {MARKUP}")
-        device = await Devices(await app.database()).pair(read_code(code["code"]), os.urandom(32))
+        device = await Devices(await app._database()).pair(read_code(code["code"]), os.urandom(32))
         bulk = await create("/bulk-actions", action="cancel", kind=[f"{tenant} unknown"])
         target = await app.webhooks.add(f"http://127.0.0.1/{tenant}", tenant=tenant, description=MARKUP)
         await app.webhooks.emit(f"{tenant}.paid", {"card": f"{PRIVATE} {tenant} {MARKUP}"}, tenant=tenant)
@@ -90,7 +90,7 @@ async def _run_jobs(app: rota.App, owned: dict[str, Owned]) -> None:
             waiting = await app.enqueue("shared", payloads[0], delay_s=3600, dedupe=rota.open_key(tenant), **options)
             unknown = await app.enqueue(f"{tenant} orphan", payloads[0], **options)
             things.ids += [str(job.id) for job in (*ran, waiting, unknown)]
-            store = await app.store()
+            store = await app._store()
             (failure,) = await eventually(lambda: store.tries([ran[1].id]))  # noqa: B023 - awaited at once
             things.fingerprints.append(failure.fingerprint)
     finally:

@@ -32,13 +32,13 @@ def app(migrated_dsn):
 
 
 async def add_ended(app, kinds, state="done", *, ago_s=0, tenant=None):
-    await (await app.database()).fetch(HISTORY, kinds, state, ago_s, tenant)
+    await (await app._database()).fetch(HISTORY, kinds, state, ago_s, tenant)
 
 
 async def back_off(app, jobs, **options):
     """Adds jobs that are retrying, while a worker runs."""
     await app.enqueue_many([app.new("sync", **options) for _ in range(jobs)])
-    database = await app.database()
+    database = await app._database()
     await eventually(lambda: database.fetch("SELECT FROM rota.open_jobs HAVING bool_and(run_after > now() + '30m')"))
 
 
@@ -96,7 +96,7 @@ async def test_an_outage_is_listed_with_links_and_a_tenant_sees_only_its_own(app
 
 async def test_findings_of_doctor_are_listed_and_long_lists_are_cut(app, site):
     await app.enqueue_many([app.new(f"kind{number}", tenant="globex") for number in range(10)])
-    await (await app.database()).fetch(
+    await (await app._database()).fetch(
         "INSERT INTO rota.passes (name, schedule, priority, due_at, created_at, extra) "
         "VALUES ('nightly', 'cron 0 0 * * * UTC', 0, now() + interval '1 day', now(), false)"
     )

@@ -35,7 +35,7 @@ def app(migrated_dsn):
 async def test_a_workflow_is_shown_and_continued_and_a_schedule_is_run(app, site):
     client, job = await site.client("operator"), await app.enqueue("review")
     async with working(app):
-        await eventually((await app.store()).passes)
+        await eventually((await app._store()).passes)
         await suspended_at(app, job, "approval")
     steps = (await client.get(f"/api/jobs/{job.id}/steps")).json()["steps"]
     assert [(step["name"], step["state"]) for step in steps] == [("first", "done"), ("approval", "waiting")]
@@ -60,7 +60,7 @@ async def test_a_job_is_moved_to_a_paused_queue_and_a_resting_machine_is_shown(a
     assert [(one["queue"], one["paused"]) for one in queues if one["due"]] == [("slow", True)]
     assert "slow" in text_of(await client.get("/queues"))
 
-    machines = MachineStore(await app.database())
+    machines = MachineStore(await app._database())
     for work in "abc":
         await machines.failed("ocr", "box:8750", work, "", "no model")
         await machines.succeeded("ocr", "other:8750", work, "", "globex")

@@ -20,7 +20,7 @@ GROUP = fingerprint("charge", DECLINED)
 
 
 async def fail(site, failure=DECLINED, *, kind="charge", tenant=None, error="Declined: card 4242", final=True):
-    store = await site.app.store()
+    store = await site.app._store()
     job = await store.enqueue(NewJob(kind, tenant=tenant))
     (claimed,) = await store.claim([ClaimRequest(kind, 1, 600, 3)], holder=Holder("web:1:aa"))
     outcome = Outcome.FAILED if final else Outcome.RETRY
@@ -107,7 +107,7 @@ async def test_a_retry_of_a_group_changes_only_the_users_own_jobs_with_that_caus
         return (await client.get(f"/api/bulk-actions/{bulk['id']}")).json()["ended_at"]
 
     await eventually(ended)
-    answers = await (await site.app.store()).results(jobs)
+    answers = await (await site.app._store()).results(jobs)
     assert [answers[job_id].state for job_id in jobs] == [State.QUEUED, State.FAILED, State.FAILED, State.FAILED]
 
 

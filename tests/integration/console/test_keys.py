@@ -21,7 +21,7 @@ async def backlog(app, jobs, key=SHOP, **limits):
     """Adds jobs under a key, starts the first, and returns their ids."""
     limit = rota.KeyLimit(key, **(limits or {"concurrency": 1}))
     added = [(await app.enqueue("sync", key_limit=limit)).id for _ in range(jobs)]
-    await (await app.store()).admit()
+    await (await app._store()).admit()
     await claim(app, "sync", 1)
     return added
 
@@ -57,10 +57,10 @@ async def test_a_long_backlog_is_found_behind_more_jobs_than_are_read(site, monk
         site.app,
         "SELECT rota.enqueue_with('sync', order_key => least(i, 900)::text) FROM generate_series(800, 999) AS i",
     )
-    await (await site.app.store()).admit()
+    await (await site.app._store()).admit()
     monkeypatch.setattr(keys, "READ_MAX", 20)
     monkeypatch.setattr(keys, "WAITING_MAX", 50)
-    (found,) = (await keys.key_backlogs(await site.app.database())).keys
+    (found,) = (await keys.key_backlogs(await site.app._database())).keys
     assert (found.key, found.waiting, found.exact) == ("900", 50, False)
 
 
@@ -81,7 +81,7 @@ async def test_the_commands_list_keys_and_change_a_limit_as_why_advises(site, tm
 @pytest.mark.soak
 async def test_no_retry_is_advised_that_would_be_refused(site, tmp_path):
     app, options = site.app, {"order_key": "account", "dedupe": rota.open_key("post")}
-    store, failed = await app.store(), await app.enqueue("post", **options)
+    store, failed = await app._store(), await app.enqueue("post", **options)
     dependent = await app.enqueue("mail", after=[failed])
     await store.admit()
     (job,) = await claim(app, "post", 1)

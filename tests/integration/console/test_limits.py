@@ -127,7 +127,7 @@ async def test_a_raised_limit_gets_threads_within_the_workers_concurrency(site, 
         release.wait(60)
 
     async def is_full():
-        return len(entered) >= 4 and (await (await app.store()).servers())[0].kinds == {"plain": 6}
+        return len(entered) >= 4 and (await (await app._store()).servers())[0].kinds == {"plain": 6}
 
     async with app, working(app):
         try:
@@ -160,7 +160,7 @@ async def test_invalid_limits_and_the_users_of_a_tenant_are_refused(site):
 
 @pytest.mark.ci
 async def test_the_page_sets_and_resets_limits(site):
-    database = await site.app.database()
+    database = await site.app._database()
     worker = Server(
         "web:1:a", "web", 1, "1.0", "all", "", kinds={"narrow": 10}, passes={}, limits={"narrow": {"fleet": 1}}
     )

@@ -70,7 +70,7 @@ async def site(migrated_dsn):
 @pytest.mark.timeout(900)
 async def test_the_api_conforms_to_its_openapi_document(site, tmp_path):
     things, spare = (await fill(site)).values()
-    database = await site.app.database()
+    database = await site.app._database()
     await Accounts(database).add("checker", role="admin", payloads=True)
     _, token = await Tokens(database).create("checker", "schemathesis")
     (tmp_path / "hooks.py").write_text(HOOKS)

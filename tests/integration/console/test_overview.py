@@ -105,7 +105,7 @@ async def test_the_settings_in_which_workers_differ_are_named(app, site, migrate
         pass
 
     async with other, working(app), working(other):
-        database = await app.database()
+        database = await app._database()
         await eventually(lambda: database.fetch("SELECT FROM rota.servers HAVING count(*) = 2"))
         assert "hunter2" not in str(await database.fetch("SELECT s::text FROM rota.servers AS s"))
         page = text_of(await (await site.client()).get("/"))
@@ -146,7 +146,7 @@ async def test_invalid_parameters_are_refused(site):
 async def test_the_page_works_when_the_health_checks_cannot_run(migrated_dsn, tmp_path):
     settings = Settings(dsn=migrated_dsn, gateway_token=TOKEN, gateway_ca=str(tmp_path / "missing.pem"))
     async with gateway(migrated_dsn), serving(rota.App(settings=settings)) as site:
-        database = await site.app.database()
+        database = await site.app._database()
         await eventually(lambda: database.fetch("SELECT FROM rota.gateways"))
         response = await (await site.client()).get("/")
     assert response.status_code == 200 and "the checks could not run" in response.text

@@ -31,7 +31,7 @@ def app(migrated_dsn):
 @pytest.fixture
 async def worker(app, site):
     async with working(app):
-        await eventually((await app.store()).passes)
+        await eventually((await app._store()).passes)
         yield
 
 

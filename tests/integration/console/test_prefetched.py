@@ -19,12 +19,12 @@ REGISTER = """
 
 async def prefetch(app, kind, *, free, more):
     ids = await add(app, kind=kind, count=free + more)
-    await (await app.store()).claim([ClaimRequest(kind, free, 300.0, 3, prefetch=more)], holder=HOLDER)
+    await (await app._store()).claim([ClaimRequest(kind, free, 300.0, 3, prefetch=more)], holder=HOLDER)
     return ids
 
 
 async def prefetched(app):
-    return {one.kind: one.prefetched for one in await MonitorQueries(await app.database()).counts(ended=False)}
+    return {one.kind: one.prefetched for one in await MonitorQueries(await app._database()).counts(ended=False)}
 
 
 @pytest.mark.parametrize(("concurrency", "expected"), [(0, {"mail": 5, "film": 0}), (4, {"mail": 5, "film": 1})])

@@ -32,7 +32,7 @@ def app(migrated_dsn):
 
 
 async def sql(app, text):
-    return [tuple(row) for row in await (await app.database()).fetch(text)]
+    return [tuple(row) for row in await (await app._database()).fetch(text)]
 
 
 @pytest.fixture
@@ -51,7 +51,7 @@ async def fill(app):
 
 
 async def depths(app):
-    found = await MonitorQueries(await app.database()).queues()
+    found = await MonitorQueries(await app._database()).queues()
     return {one.queue: one.due + one.waiting_for_key + one.later for one in found.queues}
 
 
@@ -79,7 +79,7 @@ async def test_figures_and_lists_by_queue(app, site, monkeypatch, is_long):
         text = (await tenant.get(path)).text
         assert "video" in text and "globex" not in text, path
 
-    queries = MonitorQueries(await app.database())
+    queries = MonitorQueries(await app._database())
     snapshot = QueueSnapshot(await queries.counts(ended=False), queues=(await queries.queues()).queues)
     values = {metric.name: metric.read(snapshot) for metric in DATABASE_METRICS}
     assert (values["jobs_waiting_for_key"]["transcode"], values["jobs_suspended"]["transcode"]) == (4, 0)
@@ -191,7 +191,7 @@ async def test_pausing_and_moving_in_the_browser(app, site):
 async def test_jobs_that_are_set_aside_appear_as_due_and_paused(app, site, command):
     job, *_ = await app.enqueue_many([app.new("mail", queue="bulk") for _ in range(500)])
     await app.pause(queue="bulk")
-    assert await (await app.store()).set_aside_paused(["mail"]) == 500
+    assert await (await app._store()).set_aside_paused(["mail"]) == 500
     why = (await command(f"jobs why {job.id}")).out
     assert "Queue bulk was paused" in why and "start time" not in why
     client = await site.client()
@@ -209,5 +209,5 @@ async def test_retries_and_cancelled_jobs_add_no_latency(app, site):
     await app.enqueue("fails")
     async with working(app):
         await eventually(lambda: sql(app, "SELECT FROM rota.open_jobs WHERE last_error IS NOT NULL"))
-    (queue,) = (await MonitorQueries(await app.database()).queues()).queues
+    (queue,) = (await MonitorQueries(await app._database()).queues()).queues
     assert (queue.due, queue.later, queue.oldest_wait_s) == (0, 1, None)

@@ -80,7 +80,7 @@ async def test_prefetched_jobs_are_told_apart_while_the_standby_is_used(urls):
     async with serving(shop(urls[0], console_replica_dsn=urls[1], **PATIENT)) as site:
         client = await site.client()
         await site.app.enqueue("shared", {})
-        await Store(await site.app.database()).claim([ClaimRequest("shared", 1, 600, 3)], holder=Holder("h:1:a"))
+        await Store(await site.app._database()).claim([ClaimRequest("shared", 1, 600, 3)], holder=Holder("h:1:a"))
         async with connection(urls[0]) as conn:
             await conn.execute("UPDATE rota.open_jobs SET prefetch_epoch = lease_epoch")
         overview, jobs = await client.get("/api/overview"), await client.get("/api/jobs")
@@ -143,7 +143,7 @@ async def test_a_read_that_conflicts_with_recovery_is_repeated_on_the_primary(ur
             text = "SELECT pg_is_in_recovery(), pg_sleep(60 * pg_is_in_recovery()::int), count(*) FROM rota.passes"
             return (await database.fetch(text))[0][0]
 
-        reading = asyncio.create_task(replica.read(await site.app.database(), query))
+        reading = asyncio.create_task(replica.read(await site.app._database(), query))
 
         async def sleeps():
             return reading.done() or standby.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'")

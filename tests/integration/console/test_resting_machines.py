@@ -14,7 +14,7 @@ from tests.integration.console.sites import MARKUP, check_page, text_of
 
 @pytest.fixture
 async def machines(site):
-    store = MachineStore(await site.app.database())
+    store = MachineStore(await site.app._database())
     for job in "abc":
         await store.failed("ocr", "box:8750", job, "", f"no model\0 at https://ada:hunter2@store/x {MARKUP}")
         await store.succeeded("ocr", "other:8750", job, "", "globex")
@@ -31,7 +31,7 @@ async def test_only_the_deployment_sees_a_resting_machine_and_for_a_week(site, m
     series = {family.metric.name: family.series for family in collect(DATABASE_METRICS, snapshot)}
     assert series["machines_resting"] == {("exec", "box:8750", "ocr"): 1}
     for days, left in ((6, 1), (8, 0)):
-        await (await site.app.store()).prune_batches(keep_s=1, now=datetime.now(UTC) + timedelta(days=days))
+        await (await site.app._store()).prune_batches(keep_s=1, now=datetime.now(UTC) + timedelta(days=days))
         assert len(await machines.failing()) == len(await machines.failures("ocr", "a")) == left
 
 

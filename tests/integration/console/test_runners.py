@@ -91,7 +91,7 @@ async def test_the_deployment_sees_devices_the_pool_and_sessions(site, fleet):
 async def test_a_tenant_sees_and_manages_only_its_own_runners(site, fleet):
     own, other = fleet
     assert "globex" in (await (await site.client()).get("/runners")).text
-    await Devices(await site.app.database()).disable_org("globex-eu")
+    await Devices(await site.app._database()).disable_org("globex-eu")
     client = await site.client(tenant="acme")
     for path in ("/runners", "/runners/audit", "/api/runners", "/api/runners/sessions", "/api/runners/audit"):
         text = (await client.get(path)).text

@@ -90,7 +90,7 @@ async def succeeds(client, method, path):
 
 
 async def token_client(site, account):
-    database = await site.app.on("eu").database()
+    database = await site.app.on("eu")._database()
     await Accounts(database).add(account, role="admin", payloads=True, password=PASSWORD)
     _, secret = await Tokens(database).create(account, "scripts")
     client = await site.anonymous()
@@ -126,7 +126,7 @@ async def test_totals_and_lists_cover_all_databases(site):
     assert len((await client.get("/api/jobs?tenant=us")).json()["jobs"]) == 3
     assert len((await client.get("/db/eu/api/jobs")).json()["jobs"]) == 2
 
-    await (await site.app.on("us").database()).fetch(
+    await (await site.app.on("us")._database()).fetch(
         "INSERT INTO rota.steps (job_id, name, number, type, state) SELECT id, 'a', 1, 'step', 'done' FROM rota.jobs"
     )
     workflows = await client.get("/workflows")

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.ci
 
 async def blocked(app):
     """Returns a failed job, and another tenant's job behind it."""
-    store, options = await app.store(), {"order_key": f"account {MARKUP}", "queue": "ledger", "expires": 3600}
+    store, options = await app._store(), {"order_key": f"account {MARKUP}", "queue": "ledger", "expires": 3600}
     failed = await app.enqueue("post", tenant="globex", **options)
     behind = await app.enqueue("post", tenant="acme", key_limit=rota.KeyLimit("bank", concurrency=3), **options)
     await store.admit()
@@ -48,11 +48,11 @@ async def test_a_blocked_key_and_a_queue_without_a_worker_are_explained(site, tm
     async with other, working(other):
         await eventually(lambda: query(app, "SELECT FROM rota.jobs, rota.servers WHERE key_stage = 'admitted'"))
         assert "No live worker runs task post in its queue ledger" in await command("jobs", "why", str(behind))
-        (check,) = await check_conditions(await app.database())
+        (check,) = await check_conditions(await app._database())
         assert check.advice == "Start one: rota worker --queue ledger"
-        assert not await (await app.store()).orphan_kinds()
+        assert not await (await app._store()).orphan_kinds()
         await app.enqueue("post")
-        assert [one.kind for one in await (await app.store()).orphan_kinds()] == ["post"]
+        assert [one.kind for one in await (await app._store()).orphan_kinds()] == ["post"]
 
 
 @pytest.mark.soak

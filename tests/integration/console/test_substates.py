@@ -67,7 +67,7 @@ async def command(app, folder, *words):
 async def retrying(app, *, kind="mail", count=1, error="Boom", **options):
     ids = await add(app, kind=kind, count=count, **options)
     jobs = await claim(app, kind, count)
-    await (await app.store()).finish([Finish(job.lease, Outcome.RETRY, error=error, wait_s=HOUR_S) for job in jobs])
+    await (await app._store()).finish([Finish(job.lease, Outcome.RETRY, error=error, wait_s=HOUR_S) for job in jobs])
     return ids
 
 
@@ -96,7 +96,7 @@ async def test_counts_filters_lists_and_charts_agree_on_each_way_to_wait(site, m
     total = (await get(client, "/api/overview"))["total"]
     assert [total[name] for name in ("waiting", "scheduled", "retrying", "suspended")] == [1, 13, 3, 5]
     monkeypatch.setattr(statistics, "QUEUED_LIVE_MAX", 1)
-    counts = await MonitorQueries(await app.database()).counts(ended=True)
+    counts = await MonitorQueries(await app._database()).counts(ended=True)
     assert counts[0].as_of
     assert counts[0].substates == {"waiting_for_key": 0} | {name: len(names) for name, names in EXPECTED.items()}
     gauges = {family.metric.name: family.series for family in collect(DATABASE_METRICS, QueueSnapshot(counts))}
@@ -120,7 +120,7 @@ async def test_a_job_is_retrying_whoever_released_it_until_it_is_due_or_replaced
     await app.enqueue("replaced", dedupe=rota.replace_key("k"), delay_s=HOUR_S)
     old, due = await retrying(app, count=2)
     await query(app, "UPDATE rota.open_jobs SET released_as = 'suspended', released_epoch = 0 WHERE id = $1", old)
-    await (await app.store()).retry(due)
+    await (await app._store()).retry(due)
     assert [job["id"] for job in (await get(client, "/api/jobs", state="retrying"))["jobs"]] == [str(old)]
 
 
@@ -131,7 +131,7 @@ async def test_bulk_actions_select_by_substate_and_worker(site, monkeypatch, tmp
     await add(app, "scheduled", count=3)
     await add(app, "failed", count=4)
     elsewhere = await one(app, kind="elsewhere")
-    await (await app.store()).claim([ClaimRequest("elsewhere", 1, 300.0, 1)], holder=Holder("web-2:7:aa"))
+    await (await app._store()).claim([ClaimRequest("elsewhere", 1, 300.0, 1)], holder=Holder("web-2:7:aa"))
     assert [job["id"] for job in (await get(client, "/api/jobs", worker="web-2:7:aa"))["jobs"]] == [str(elsewhere)]
     assert len((await get(client, "/api/jobs", worker=HOLDER))["jobs"]) == 6
 

@@ -13,7 +13,7 @@ ENQUEUED = datetime(2026, 7, 1, 12, tzinfo=UTC)
 @pytest.fixture
 async def job_id(site):
     job = await site.app.enqueue("report", {})
-    await (await site.app.database()).fetch("UPDATE rota.open_jobs SET created_at = $1", ENQUEUED)
+    await (await site.app._database()).fetch("UPDATE rota.open_jobs SET created_at = $1", ENQUEUED)
     return job.id
 
 

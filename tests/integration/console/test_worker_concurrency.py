@@ -36,7 +36,7 @@ def app(migrated_dsn, monkeypatch):
 
 
 async def test_a_hundred_kinds_share_the_default_concurrency(app, site):
-    database = await app.database()
+    database = await app._database()
     await app.enqueue_many([app.new(f"globex_{number % 9}", tenant="globex", priority=5) for number in range(60)])
     job = await app.enqueue("mail", tenant="acme")
     operator, tenant = await site.client(), await site.client(tenant="acme")

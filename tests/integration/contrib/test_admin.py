@@ -26,7 +26,7 @@ async def viewer_of(request: Request) -> rota.Viewer | None:
 async def client(migrated_dsn: str) -> AsyncIterator[httpx.AsyncClient]:
     """A client of a service with the endpoint. There are jobs of the tenants a and b, and one without a tenant."""
     async with rota.App(settings=rota.Settings(dsn=migrated_dsn)) as app:
-        store = await app.store()
+        store = await app._store()
         for tenant in ("a", "b", None):
             await app.enqueue("film", tenant=tenant)
             (job,) = await store.claim([ClaimRequest("film", 1, 60, 1)], holder=Holder("here:1:a"))

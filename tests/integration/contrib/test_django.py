@@ -28,7 +28,7 @@ STEPS = Path(migrate.__file__).parents[2] / "contrib" / "django" / "migrations"
 def running_worker(dsn: str, psql, log: Path, *options: str, **database: object) -> Iterator[Callable[[], object]]:
     """Runs a worker through manage.py from another folder. Yields a function that waits until no job is open."""
     with log.open("w") as file:
-        argv = [sys.executable, str(SITE / "manage.py"), "rota_worker", *options]
+        argv = [sys.executable, str(SITE / "manage.py"), "rota", "worker", *options]
         worker = subprocess.Popen(argv, cwd=log.parent, env=environment(dsn, **database), stdout=file, stderr=file)
     try:
         yield lambda: until(lambda: psql(dsn, "SELECT count(*) FROM rota.open_jobs") == "0", what=log.read_text)

@@ -35,7 +35,7 @@ def test_the_setting_may_name_a_file_or_omit_the_attribute(tmp_path, name):
 @pytest.mark.soak
 def test_an_import_error_of_the_jobs_module_shows_its_file_and_line(tmp_path):
     project(tmp_path, name="shop.jobs:app", jobs="\n1 / 0")
-    argv = [sys.executable, "-m", "django", "rota_worker", "--processes", "2"]
+    argv = [sys.executable, "-m", "django", "rota", "worker", "--processes", "2"]
     done = run(argv, folder=tmp_path, environ=ENVIRON)
     assert done.status == 2
     assert done.err.count(f'File "{tmp_path / "shop/jobs.py"}", line 2') == 1

@@ -187,7 +187,7 @@ async def test_a_job_is_restored_while_retention_deletes_its_rows(app, shop, psq
     await testing.drain(app)
     steps, file = await app.steps(job), tmp_path / "jobs.json"
     await manage(shop, f"dumpdata rota -o {file}")
-    await (await app.store()).prune(Rule(None, False, 0), rows_max=1)
+    await (await app._store()).prune(Rule(None, False, 0), rows_max=1)
     assert psql(shop, "SELECT count(*) FROM rota.deleted_jobs") == "2"
     await manage(shop, f"loaddata {file}")
     psql(shop, "SELECT rota.delete_leftovers(100)")

@@ -86,7 +86,7 @@ def test_usage_and_help_name_the_command(command):
 @pytest.mark.parametrize(
     ("worker", "name"),
     [
-        ((*MANAGE, "rota_worker", "--settings", "conf"), "python manage.py rota --settings=conf"),
+        ((*MANAGE, "rota", "worker", "--settings", "conf"), "python manage.py rota --settings=conf"),
         ((*MANAGE, "rota", "worker"), "python manage.py rota"),
         ((*ROTA, "worker"), "rota"),
     ],

@@ -149,7 +149,10 @@ def test_an_import_error_in_a_tasks_module_stops_the_worker(store, tmp_path, mor
 @pytest.mark.matrix
 @pytest.mark.parametrize(
     ("command", "named"),
-    [((*MANAGE, "rota_worker"), {"ROTA_APP": "extra.jobs:app"}), ((*ROTA, "worker", "--alone", "extra.jobs:app"), {})],
+    [
+        ((*MANAGE, "rota", "worker"), {"ROTA_APP": "extra.jobs:app"}),
+        ((*ROTA, "worker", "--alone", "extra.jobs:app"), {}),
+    ],
     ids=["in ROTA_APP", "on the command line"],
 )
 def test_a_named_app_runs_although_a_tasks_module_cannot_be_imported(store, psql, tmp_path, command, named):

@@ -112,7 +112,7 @@ def test_outside_of_tests_only_rota_dsn_comes_before_djangos_database(shop: str,
     other = default_server.dsn_of("postgres")
     connect = (
         "import asyncio; from shop.jobs import app\n"
-        "async def main(): print((await (await app.database()).fetch('SELECT current_database()'))[0][0])\n"
+        "async def main(): print((await (await app._database()).fetch('SELECT current_database()'))[0][0])\n"
         "asyncio.run(main())"
     )
     database = partial(run, shop, "-c", connect)
@@ -136,7 +136,7 @@ def test_djangos_options_reach_the_connection_unless_they_are_for_its_driver(sho
     show_settings = (
         "import asyncio; from shop.jobs import app\n"
         "names = ['work_mem', 'statement_timeout', 'transaction_isolation']\n"
-        "async def main(): print(*[(await (await app.database()).fetch(f'SHOW {n}'))[0][0] for n in names], sep=',')\n"
+        "async def main(): print(*[(await (await app._database()).fetch(f'SHOW {n}'))[0][0] for n in names], sep=',')\n"
         "asyncio.run(main())"
     )
     database = environment(shop, OPTIONS=options, CONN_MAX_AGE=0)["SHOP_DATABASE"]

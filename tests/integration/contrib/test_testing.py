@@ -164,7 +164,7 @@ async def test_jobs_in_memory_end_as_they_do_on_a_worker(app: rota.App) -> None:
         wanted = outcomes(queue.jobs)
     await add_all(app)
     await drain(app)
-    store = await app.store()
+    store = await app._store()
     (low, high) = rota.JobId(UUID(int=0)), rota.JobId(UUID(int=2**128 - 1))
     assert outcomes(await store.show(low, high, limit=1000)) == wanted
     assert {outcome[2] for outcome in wanted} == {"done", "failed", "cancelled"}

@@ -213,7 +213,7 @@ async def test_a_follow_up_for_a_tenant_of_another_database_is_refused(app, stor
 async def test_copies_of_one_database_own_different_journals(migrated_dsn):
     # A promoted standby has the identity of its primary, as one database has under two names.
     async with make_app({"eu": migrated_dsn}) as original, make_app({"us": migrated_dsn}) as copy:
-        queues = {(await open_jobs(await each.database(), [])).queue for each in (original, copy)}
+        queues = {(await open_jobs(await each._database(), [])).queue for each in (original, copy)}
     assert len(queues) == 2
 
 

@@ -13,7 +13,7 @@ from rota.queue.streams import Append, Emitted
 async def test_a_reader_finds_the_database_of_its_job(dsns):
     async with rota.App(settings=rota.Settings(databases=dsns)) as app:
         for name, other in (("eu", "us"), ("us", "eu")):
-            job, store = await app.on(name).enqueue("work"), await app.on(name).store()
+            job, store = await app.on(name).enqueue("work"), await app.on(name)._store()
             (claimed,) = await store.claim([ClaimRequest("work", 1, 3600, 1)], holder=Holder("here:1:aa"))
             await store.streams.append([Append(claimed.lease, 1, [Emitted(f'"{name}"')])])
             with pytest.raises(rota.JobNotFound):

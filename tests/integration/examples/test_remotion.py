@@ -104,7 +104,7 @@ async def test_the_edited_film_is_delivered_although_its_runner_is_killed(
 ):
     async with deploy(migrated_dsn, tmp_path, runtime, "folder", **image) as deployment:
         app = deployment.app
-        database = await app.database()
+        database = await app._database()
         for name, source in (("clip.mp4", CLIP), ("music.wav", MUSIC)):
             ffmpeg("-f", "lavfi", "-i", source, tmp_path / name)
             await app.objects.put(name, (tmp_path / name).read_bytes())

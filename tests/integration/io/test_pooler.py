@@ -51,7 +51,7 @@ async def test_two_workers_share_the_work(pooled: str) -> None:
         added = await app.enqueue_many([app.new(count, number) for number in range(JOBS)])
         added += await app.enqueue_many([app.new(pay, number) for number in range(20)])
         one = await app.enqueue(count, JOBS, dedupe=rota.open_key("one"))
-        store = await app.store()
+        store = await app._store()
         ids = [job.id for job in [*added, one]]
         async with asyncio.timeout(30):
             while (
@@ -76,7 +76,7 @@ async def test_without_the_setting_the_error_names_it(pooled: str) -> None:
 
 async def test_the_doctor_detects_the_pooler_and_checks_the_setting(pooled: str) -> None:
     async with rota.App(settings=Settings(dsn=pooled, pooler="transaction")) as app:
-        health = await read_health(await app.database())
+        health = await read_health(await app._database())
     assert health.shares_sessions
     assert [check.level for check in examine(health) if check.about == "pooler"] == ["ok"]
     unconfigured = [check for check in examine(replace(health, pooler="none")) if check.about == "pooler"]

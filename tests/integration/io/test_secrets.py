@@ -98,7 +98,7 @@ async def test_no_secret_appears_in_any_output_log_or_table(migrated_dsn: str, t
     with verbose_deployment(migrated_dsn, tmp_path / "fabric") as deployment:
         await folder_of(deployment.fabric.settings).write("in.txt", b"x" * 1000)
         async with rota.App(settings=deployment.fabric.settings) as app:
-            devices = Devices(await app.database())
+            devices = Devices(await app._database())
             code = str(await devices.new_code(ORG, "desk-1"))
             credential = str(await devices.new_credential())
             paired = await asyncio.to_thread(

@@ -148,7 +148,7 @@ async def test_a_gateway_passes_on_the_checksum_of_a_refused_upload(migrated_dsn
                         await session.stage("in.bin", source="in")
                         await session.publish("in.bin", to="out")
 
-                await fabric.pool_runner(Devices(await app.database()))
+                await fabric.pool_runner(Devices(await app._database()))
                 job, worker = await app.enqueue("copy", tenant=ORG), app.worker()
                 working = asyncio.create_task(worker.run())
                 try:

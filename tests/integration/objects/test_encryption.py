@@ -80,7 +80,7 @@ async def test_a_runner_publishes_through_a_gateway(s3_server, migrated_dsn, tmp
             gateway = {name: getattr(fabric.settings, name) for name in ("dsn", "gateway_url", "gateway_token")}
             more = {"gateway_wait_s": 60, "objects_encryption": "AES256"}
             async with rota.App(settings=settings_of(proxy.settings.endpoint, location, **gateway, **more)) as app:
-                await fabric.pool_runner(Devices(await app.database()), **environ)
+                await fabric.pool_runner(Devices(await app._database()), **environ)
                 async with app.session("video.compile") as session:
                     await session.write("a.bin", b"content")
                     await session.publish("a.bin", to="films/a")

@@ -292,6 +292,6 @@ async def test_a_step_whose_changes_are_missing_from_a_dump_does_not_count_as_do
     async with app_on(restored) as app:
         await drain(app)
         assert psql(restored, outcome) == "failed|0" and listed == f"{job.id}|book"
-        await (await app.store()).retry(job.id, from_step="book")
+        await (await app._store()).retry(job.id, from_step="book")
         await drain(app)
     assert psql(restored, outcome) == "done|1"

@@ -56,7 +56,7 @@ def test_a_real_worker_is_drained_under_freezegun(migrated_dsn):
 @pytest.mark.soak
 def test_a_cell_that_runs_again_replaces_its_task():
     start = "import rota, rota.testing; app = rota.App(dsn='postgresql://localhost/none')"
-    run = "with rota.testing.in_memory(app) as queue: print(queue.sync.run_one(answer).result, len(app.passes))"
+    run = "with rota.testing.in_memory(app) as queue: print(queue.sync.run_one(answer).result, len(app._passes))"
     assert output_of("\n".join([start, CELL.format(1), CELL.format(2), run])) == ["2", "1"]
 
 

@@ -25,7 +25,7 @@ async def add() -> int:
 
 
 async def backend() -> int:
-    return (await (await app.database()).fetch("SELECT pg_backend_pid()"))[0][0]
+    return (await (await app._database()).fetch("SELECT pg_backend_pid()"))[0][0]
 
 
 def main() -> None:

@@ -34,7 +34,7 @@ async def connect(app):
 
 async def run_next(app, conn):
     """Runs the jobs of the next admission that has any, and returns their ids and the pages that it has read."""
-    store, jobs = await app.store(), []
+    store, jobs = await app._store(), []
     async with asyncio.timeout(60):
         while not jobs:
             async with conn.transaction():

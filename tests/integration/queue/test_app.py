@@ -55,11 +55,11 @@ async def conn(migrated_dsn: str) -> AsyncIterator[asyncpg.Connection]:
 
 async def jobs(app: rota.App) -> list[JobRow]:
     """Returns all jobs, newest first."""
-    return await (await app.store()).page(JobFilter(), limit=100)
+    return await (await app._store()).page(JobFilter(), limit=100)
 
 
 async def payload_of(app: rota.App, job_id: JobId) -> Any:
-    (row,) = await (await app.store()).show(job_id)
+    (row,) = await (await app._store()).show(job_id)
     return json.loads(row.payload or "null")
 
 
@@ -85,9 +85,9 @@ def test_decorator_returns_the_function_and_names_the_kind_after_it() -> None:
     def other(ctx: Any) -> str:
         return "it stays itself"
 
-    assert sorted(app.handlers) == ["bare", "called", "named.like-this"]
-    assert app.handlers["bare"].function is bare and app.handlers["bare"].is_async
-    assert app.handlers["named.like-this"].kind.limit == 2
+    assert sorted(app._handlers) == ["bare", "called", "named.like-this"]
+    assert app._handlers["bare"].function is bare and app._handlers["bare"].is_async
+    assert app._handlers["named.like-this"].kind.limit == 2
     assert other(None) == "it stays itself"
 
 
@@ -98,7 +98,7 @@ def test_function_may_have_two_kinds_but_a_kind_only_one_handler() -> None:
 
     app.job("one")(work)
     app.job("two")(work)
-    assert sorted(app.handlers) == ["one", "two"]
+    assert sorted(app._handlers) == ["one", "two"]
     message = refusal(rota.SettingsError, lambda: app.job("one")(lambda ctx: None))
     assert message == "Two tasks have the name 'one'. Give one of them another name."
 
@@ -116,7 +116,7 @@ def test_kind_defaults_come_from_the_settings() -> None:
     app = rota.App(settings=settings)
     app.job("first")(lambda ctx: None)
     app.job("second", limit=5, lease_s=6.0, max_tries=1, retry=rota.Exponential())(lambda ctx: None)
-    first, second = app.handlers["first"].kind, app.handlers["second"].kind
+    first, second = app._handlers["first"].kind, app._handlers["second"].kind
     assert (first.limit, first.lease_s, first.heartbeat_s, first.max_tries) == (7, 100.0, 20.0, 9)
     assert (second.limit, second.lease_s, second.heartbeat_s, second.max_tries) == (0, 6.0, 2.0, 1)
     assert first.retry == rota.Fixed() and second.retry == rota.Exponential()
@@ -125,7 +125,7 @@ def test_kind_defaults_come_from_the_settings() -> None:
 def test_limit_for_an_unknown_kind_is_rejected() -> None:
     app = rota.App(settings=rota.Settings(limits={"biuld": 1}))
     app.job("build")(lambda ctx: None)
-    assert refusal(rota.SettingsError, lambda: app.handlers) == (
+    assert refusal(rota.SettingsError, lambda: app._handlers) == (
         "biuld limits a task that this program does not have. Its tasks: build."
     )
 
@@ -138,9 +138,9 @@ def test_an_app_without_handlers_has_no_worker(migrated_dsn: str) -> None:
 def test_handlers_can_be_added_after_first_use() -> None:
     app = rota.App(settings=rota.Settings())
     app.job("first")(lambda ctx: None)
-    assert list(app.handlers) == ["first"]
+    assert list(app._handlers) == ["first"]
     app.job("second")(lambda ctx: None)
-    assert sorted(app.handlers) == ["first", "second"]
+    assert sorted(app._handlers) == ["first", "second"]
 
 
 # --- settings ---
@@ -411,7 +411,7 @@ async def test_invalid_connection_is_rejected(app: rota.App) -> None:
     ):
         await app.enqueue("mail", conn="postgresql://db")
     with pytest.raises(rota.EnqueueError, match="asynchronous"):
-        async with (await app.database()).acquire() as own:
+        async with (await app._database()).acquire() as own:
             app.sync.enqueue("mail", conn=own)
 
 
@@ -473,7 +473,7 @@ async def test_start_and_stop_are_idempotent(migrated_dsn: str) -> None:
 
 
 async def test_many_first_uses_at_once_open_one_pool(app: rota.App, conn: asyncpg.Connection) -> None:
-    pools = await asyncio.gather(*(app.database() for _ in range(20)))
+    pools = await asyncio.gather(*(app._database() for _ in range(20)))
     assert len({id(pool) for pool in pools}) == 1
     await asyncio.gather(*(app.enqueue("mail") for _ in range(40)))
     used = await conn.fetchval("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'rota'")

@@ -158,7 +158,7 @@ def test_the_connection_closes_after_the_burst_and_with_the_loop(bursting, monke
     app = bursting()
     until(lambda: psql(migrated_dsn, OTHERS) == "1", "only the pool's connection is left")
     wait_until_the_burst_is_over(app)
-    assert sync_bridge.wait_for(app.database())._lender._size == app.settings.pool_size
+    assert sync_bridge.wait_for(app._database())._lender._size == app.settings.pool_size
 
 
 def test_blocked_callers_do_not_exceed_the_pool_size(bursting, migrated_dsn, psql):
@@ -166,7 +166,7 @@ def test_blocked_callers_do_not_exceed_the_pool_size(bursting, migrated_dsn, psq
     with ThreadPoolExecutor(8) as threads, psycopg.connect(migrated_dsn) as holder:
         holder.execute("LOCK rota.open_jobs")
         calls = [threads.submit(app.sync.enqueue, "mail") for _ in range(8)]
-        lender = sync_bridge.wait_for(app.database())._lender
+        lender = sync_bridge.wait_for(app._database())._lender
         until(lambda: len(lender._waiters) == 5 and psql(migrated_dsn, BLOCKED) == "3", "three send, five wait")
         assert psql(migrated_dsn, OTHERS) == "3"
     assert len({call.result().id for call in calls}) == 8
@@ -249,7 +249,7 @@ def test_a_role_that_may_only_use_the_sql_function_stays_on_the_pool(monkeypatch
         bursts, "DirectConnection", lambda target: opened.append(DirectConnection(target)) or opened[-1]
     )
     until(lambda: added.append(app.sync.enqueue("mail")) or any(conn.denied for conn in opened), "the INSERT is denied")
-    lender, attempts = sync_bridge.wait_for(app.database())._lender, len(opened)
+    lender, attempts = sync_bridge.wait_for(app._database())._lender, len(opened)
     until(lambda: lender._size == app.settings.pool_size, "the pool has its place back")
     added.append(app.sync.enqueue("mail"))
     sync_bridge._Process.at_exit()

@@ -59,7 +59,7 @@ async def in_block(app, task, payload, options):
 
 
 async def on_connection(app, task, payload, options):
-    async with (await app.database()).acquire() as conn:
+    async with (await app._database()).acquire() as conn:
         await app.enqueue(task, payload, conn=conn, **options)
 
 
@@ -109,7 +109,7 @@ async def app(migrated_dsn):
 @pytest.mark.ci
 @pytest.mark.parametrize("way", WAYS)
 async def test_every_option_is_stored(app, way):
-    store, other, expected = await app.store(), await app.enqueue("other"), {}
+    store, other, expected = await app._store(), await app.enqueue("other"), {}
     app.job("member")(lambda: None)
 
     @app.task
@@ -145,14 +145,14 @@ async def test_every_option_is_stored(app, way):
 
 @pytest.mark.soak
 async def test_every_option_is_kept_when_the_job_ends_and_is_retried(app):
-    store, other = await app.store(), await app.enqueue("other")
+    store, other = await app._store(), await app.enqueue("other")
     for path in PATHS:
         for options, _ in samples(other.id):
             await follow(store, (await app.enqueue("work", **options)).id, path)
 
 
 async def test_a_child_gets_the_options_of_its_parent_as_declared(app):
-    store, limit = await app.store(), rota.KeyLimit("b", concurrency=2, rate=rota.Rate(3, 4))
+    store, limit = await app._store(), rota.KeyLimit("b", concurrency=2, rate=rota.Rate(3, 4))
     given = {name: check.type(60) for name, check in stored_options.CHECKS.items()}
     given |= {"tenant": "acme", "metadata": {"a": 1}, "expires": 3600, "key_limit": limit}
 

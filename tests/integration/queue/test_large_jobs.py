@@ -69,12 +69,12 @@ async def assert_is_gone(app, job):
     with pytest.raises(rota.JobNotFound):
         await anext(aiter(app.stream(job)))
     with pytest.raises(rota.JobNotFound):
-        await (await app.store()).retry(job)
+        await (await app._store()).retry(job)
 
 
 async def test_a_job_is_gone_at_once_and_its_rows_follow_in_parts(app, conn):
     old, before = ids(conn, "old"), count(conn, *TABLES)
-    assert (await (await app.store()).prune(OLD, rows_max=35)).removed == 2
+    assert (await (await app._store()).prune(OLD, rows_max=35)).removed == 2
     while count(conn, "deleted_jobs"):
         left = count(conn, *TABLES)
         assert 0 < before - left <= 35
@@ -85,7 +85,7 @@ async def test_a_job_is_gone_at_once_and_its_rows_follow_in_parts(app, conn):
 
 
 async def test_any_other_deletion_leaves_nothing(app, conn):
-    store = await app.store()
+    store = await app._store()
     assert (await store.prune(OLD, limit=1, rows_max=ROWS * len(TABLES) + 1)).removed == 1
     await store.database.fetch("DELETE FROM rota.ended_jobs WHERE kind = 'old'")
     assert_only_the_kept_job_is_left(conn)
@@ -93,7 +93,7 @@ async def test_any_other_deletion_leaves_nothing(app, conn):
 
 async def test_a_job_that_is_restored_keeps_its_rows(app, conn):
     conn.execute("INSERT INTO rota.deleted_jobs SELECT id FROM rota.jobs WHERE kind = 'kept'")
-    await Pruner(await app.store(), [], keep_s=86_400, keep_failed_s=86_400, random=Random(1)).prune()
+    await Pruner(await app._store(), [], keep_s=86_400, keep_failed_s=86_400, random=Random(1)).prune()
     assert_only_the_kept_job_is_left(conn)
 
 
@@ -106,5 +106,5 @@ async def test_a_round_finishes_although_no_statement_can_delete_a_whole_job(app
         END $$;
         CREATE TRIGGER time_out AFTER DELETE ON rota.stream_items REFERENCING OLD TABLE AS deleted
         FOR EACH STATEMENT EXECUTE FUNCTION time_out()""")
-    assert await Pruner(await app.store(), [], keep_s=86_400, keep_failed_s=86_400, random=Random(1)).prune() == 2
+    assert await Pruner(await app._store(), [], keep_s=86_400, keep_failed_s=86_400, random=Random(1)).prune() == 2
     assert_only_the_kept_job_is_left(conn)

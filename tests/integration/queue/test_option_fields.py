@@ -82,7 +82,7 @@ async def test_every_way_stores_the_same_job(migrated_dsn, psql, tmp_path):
             await app.schedules.run(name, tenant="acme")
             assert psql(migrated_dsn, TAKE_JOB) == expected, name
         psql(migrated_dsn, "UPDATE rota.schedules SET due_at = now()")
-        await (await app.store()).schedules.enqueue_due()
+        await (await app._store()).schedules.enqueue_due()
         assert psql(migrated_dsn, TAKE_JOB).splitlines() == [expected] * 3
 
 

@@ -47,7 +47,7 @@ async def app(migrated_dsn):
 
 
 async def sql(app, text, *args):
-    return [tuple(row) for row in await (await app.database()).fetch(text, *args)]
+    return [tuple(row) for row in await (await app._database()).fetch(text, *args)]
 
 
 async def aside(app):
@@ -59,7 +59,7 @@ async def backlog(app, shape, jobs=600, *, for_s=None):
     added = await app.enqueue_many([app.new("work", priority=n % 2, **options) for n in range(jobs)])
     await app.enqueue("work", queue=queue, delay_s=3600)
     await app.pause(**pause, for_s=for_s)
-    while await (await app.store()).set_aside_paused(["work"]):
+    while await (await app._store()).set_aside_paused(["work"]):
         pass
     assert await aside(app) == jobs
     return [one.id for one in added]
@@ -108,13 +108,13 @@ async def test_claims_and_polls_do_not_read_the_backlog(app, shape):
 async def test_the_jobs_stay_due_and_return_to_their_places(app):
     ids = await backlog(app, "tenant", 2100)
     places = await sql(app, PLACES.format("jobs"))
-    (count,) = await MonitorQueries(await app.database()).counts(ended=False)
+    (count,) = await MonitorQueries(await app._database()).counts(ended=False)
     assert (count.due, count.suspended, await sql(app, "SELECT rota.demand()")) == (2100, 0, [(0,)])
-    async with (await app.database()).transaction() as conn:
+    async with (await app._database()).transaction() as conn:
         await conn.execute("SELECT FROM rota.open_jobs WHERE id = $1 FOR UPDATE", ids[1])
         await app.resume(tenant="big")
     assert await aside(app) == 101
-    await (await app.store()).admit()
+    await (await app._store()).admit()
     assert await sql(app, PLACES.format("open_jobs")) == places
     assert await sql(app, "SELECT FROM rota.paused_jobs") == []
 
@@ -125,7 +125,7 @@ async def test_a_job_returns_when_it_or_its_task_leaves_the_queue(app):
     await app.move(ids[0], queue="urgent")
     assert await aside(app) == 599
     await sql(app, "UPDATE rota.declared_kinds SET roles = '{video}'")
-    await (await app.store()).admit()
+    await (await app._store()).admit()
     assert await sql(app, PLACES.format("open_jobs")) == places
 
 
@@ -133,10 +133,10 @@ async def test_the_end_of_a_timed_pause_asks_for_a_worker_and_returns_the_jobs(a
     await backlog(app, "queue", for_s=3600)
     await app.pause(queue="bulk", for_s=0.000001)
     assert await sql(app, "SELECT rota.demand(role => 'bulk')") == [(1,)]
-    await (await app.store()).admit()
+    await (await app._store()).admit()
     assert await aside(app) == 0
     await app.pause(queue="bulk", for_s=600)
-    assert await (await app.store()).set_aside_paused(["work"]) == 600
+    assert await (await app._store()).set_aside_paused(["work"]) == 600
     await sql(app, "SELECT kinds FROM rota.admit(now() + interval '601 s', false)")
     assert await aside(app) == 0
 

@@ -186,7 +186,7 @@ def test_the_handler_gets_what_was_enqueued_or_the_enqueue_is_refused(dsn, make,
                 continue
             outcomes["accepted"] += 1
             (stored,) = conn.execute("SELECT %s::jsonb::text", [job.payload]).fetchone()
-            got = app.handlers["work"].decode(noted(stored, job._payload_notes))
+            got = app._handlers["work"].decode(noted(stored, job._payload_notes))
             # NaN is not equal to itself.
             assert got == value or ("nan" in repr(value) and repr(got) == repr(value)), (seed, stored)
     assert outcomes["accepted"] > 30

@@ -74,7 +74,7 @@ async def test_sql_sets_keys_and_resumes_with_an_update(app, sql):
     with pytest.raises(psycopg.errors.InvalidParameterValue, match="limit_key"):
         sql.execute("UPDATE rota.schedules SET key_concurrency = 1")
     sql.execute("UPDATE rota.schedules SET paused = false")
-    await (await app.store()).schedules.enqueue_due()
+    await (await app._store()).schedules.enqueue_due()
     stored = await app.schedules.get("s")
     assert (stored.order_key, stored.last_job_id) == ("a", None)
 
@@ -123,12 +123,12 @@ async def test_each_schedule_runs_once_beside_broken_and_locked_ones(app, sql):
     sql.execute(MAKE_DUE)
     sql.execute("UPDATE rota.schedules SET every_s = NULL, cron = '@daily', tz = 'Mars/Olympus' WHERE name = '7'")
     sql.execute("UPDATE rota.schedules SET due_at = '-infinity' WHERE name = '8'")
-    store = (await app.store()).schedules
+    store = (await app._store()).schedules
     with sql.transaction():
         sql.execute("DELETE FROM rota.schedules WHERE name = '9'")
         assert sum(await asyncio.gather(*(store.enqueue_due() for _ in range(6)))) == 249
     assert value(sql, "SELECT count(*) FROM rota.jobs") == 247
-    (check,) = await check_schedules(await app.database())
+    (check,) = await check_schedules(await app._database())
     assert "'7' (and 1 more)" in check.words and "Mars/Olympus" in check.words
     assert (await app.schedules.set("7", "work", every_s=5)).error is None
     sql.execute("DELETE FROM rota.schedules")
@@ -150,8 +150,8 @@ async def test_a_worker_runs_a_schedule_that_deletes_itself_and_doctor_finds_a_m
         await app.schedules.set("later", remind.new(8), every_s=86_400)
         await app.schedules.set("s", remind.new(7), every_s=1, tenant="acme")
         await eventually(result)
-        await eventually((await app.store()).servers)
-        (check,) = await check_schedules(await app.database())
+        await eventually((await app._store()).servers)
+        (check,) = await check_schedules(await app._database())
     assert await result() == [(7, "acme")]
     assert check.words == "the schedule 'old' has the task renamed, which no live worker declares"
 
@@ -161,14 +161,14 @@ async def test_only_a_due_schedule_asks_for_a_worker_of_its_queue(app, sql):
         return [value(sql, "SELECT rota.demand(role => %s)", role) for role in ("bulk", "other")]
 
     await app.schedules.set("s", "work", every_s=86_400, queue="bulk")
-    await (await app.store()).schedules.enqueue_due()
+    await (await app._store()).schedules.enqueue_due()
     assert demand() == [0, 0]
     sql.execute(f"{MAKE_DUE} - interval '1 hour'")
     assert demand() == [1, 0]
-    assert "waiting for a worker" in (await check_schedules(await app.database()))[0].words
+    assert "waiting for a worker" in (await check_schedules(await app._database()))[0].words
     await app.pause("work")
     assert demand() == [0, 0]
-    assert await check_schedules(await app.database()) == []
+    assert await check_schedules(await app._database()) == []
     await app.resume("work")
 
 
@@ -178,7 +178,7 @@ async def test_the_expiry_of_a_pass_is_registered_where_release_0_2_does_not_rea
     async def beat(ctx): ...
 
     async with working(app):
-        await eventually((await app.store()).passes)
+        await eventually((await app._store()).passes)
         assert set(value(sql, "SELECT passes -> 'beat' FROM rota.servers")) == {"schedule", "priority", "first_after_s"}
     assert value(sql, "DELETE FROM rota.passes RETURNING expires_s") == 5
 

@@ -60,7 +60,7 @@ async def doctors_advice(database):
 
 
 async def test_the_doctor_the_explanation_and_the_metrics_agree(app):
-    store = Store(database := await app.database())
+    store = Store(database := await app._database())
     job = await app.enqueue("send", queue="mail")
     for case, (workers, expected) in FLEETS.items():
         await register(store, workers)
@@ -73,7 +73,7 @@ async def test_the_doctor_the_explanation_and_the_metrics_agree(app):
 
 
 async def test_a_job_without_a_queue_is_unknown_only_if_it_is_not_another_programs(app):
-    store = Store(await app.database())
+    store = Store(await app._database())
     await app.enqueue_many([app.new("send", queue="video"), app.new("send")])
     for earlier, is_unknown in ((WITH, True), (OTHER_PROGRAM, False)):
         await register(store, [("all", earlier, "gone"), ("mail", WITHOUT, "live")])
@@ -81,7 +81,7 @@ async def test_a_job_without_a_queue_is_unknown_only_if_it_is_not_another_progra
 
 
 async def test_future_and_paused_jobs_may_wait_for_a_deployment(app):
-    store = Store(database := await app.database())
+    store = Store(database := await app._database())
     await register(store, [("mail", WITHOUT, "live")])
     await app.enqueue("later", queue="mail", delay_s=3600)
     await app.enqueue("send", queue="mail")

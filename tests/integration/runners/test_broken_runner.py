@@ -61,7 +61,7 @@ async def test_a_broken_runner_fails_no_job_and_rests(migrated_dsn, tmp_path):
         }
         fabric.stack.enter_context(running([*ROTA, "worker", "cutting:app"], folder=fabric.folder, environ=environ))
         async with rota.App(settings=fabric.settings) as app:
-            database = await app.database()
+            database = await app._database()
             broken = {"ROTA_RUNNER_CREDENTIAL": str(await Devices(database).new_credential())}
             healthy = broken | {"ROTA_RUNNER_CA": str(ca)}
             for name, settings in (("bad", broken), ("one", healthy), ("two", healthy)):

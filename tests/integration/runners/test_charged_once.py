@@ -69,7 +69,7 @@ async def test_paid_work_is_rebuilt_without_credits(deployment):
         nonlocal balance
         async with ctx.workspace() as ws:
             balance = Decimal(0)
-            await app.sessions.client.fail(ws.job_id, failure_class="runner", code="crash", message="")
+            await app._sessions.client.fail(ws.job_id, failure_class="runner", code="crash", message="")
             await ended_sessions(app, ctx.job)
             while not ws.recoveries:
                 await ws.write("notes", "text")
@@ -91,7 +91,7 @@ async def test_a_block_without_the_ordered_output_fails_its_runner_job(deploymen
     await app.objects.put("song.wav", b"the last good one")
     with pytest.raises(rota.VerificationFailed, match="not 20 s"):
         await deliver()
-    assert (await app.sessions.client.job(sessions[0].job_id)).state == "Failed"
+    assert (await app._sessions.client.job(sessions[0].job_id)).state == "Failed"
     assert await app.objects.read("song.wav") == b"the last good one"
 
 
@@ -99,12 +99,12 @@ async def charges(app, job, tenant):
     await app.result(job, timeout_s=WAIT_S)
     await ended_sessions(app, job)
     query = "SELECT settled FROM rota.runner_credits WHERE org_id = $1 ORDER BY job_id"
-    return [row["settled"] for row in await (await app.database()).fetch(query, tenant)]
+    return [row["settled"] for row in await (await app._database()).fetch(query, tenant)]
 
 
 async def prune_next_year(app):
     """Prunes as gateways and workers do, and returns how many rows had outlived their job."""
-    database, now = await app.database(), datetime.now(UTC) + timedelta(days=365)
+    database, now = await app._database(), datetime.now(UTC) + timedelta(days=365)
     retention = Retention(database, keep_s=1, keep_failed_s=1, audit_s=1)
     await retention.prune_jobs(now=now)
     await database.fetch("DELETE FROM rota.ended_jobs WHERE place <> 'worker'")

@@ -55,7 +55,7 @@ async def test_a_retry_of_all_failed_jobs_skips_those_of_runners(migrated_dsn: s
         assert (answer["failed"], answer["queued"]) == ({"mail": 1}, 1)
         assert [(item["kind"], item["count"]) for item in answer["skipped"]] == [("video.compile", 1)]
 
-        by_filter = await rota_jobs_retry("--failed", "--kind", "video.compile", "--since", "1h", "--yes")
+        by_filter = await rota_jobs_retry("--failed", "--task", "video.compile", "--since", "1h", "--yes")
         assert "video.compile: 1 skipped: a runner job has one terminal state" in by_filter.out
         by_id = await rota_jobs_retry(str(job_id))
         assert by_id.status == 1 and "was not retried: a runner job has one terminal state" in by_id.out

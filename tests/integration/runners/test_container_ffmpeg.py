@@ -204,7 +204,7 @@ async def test_a_runner_without_its_own_ffmpeg_runs_media_sessions(migrated_dsn,
     environ = await asyncio.to_thread(environ_for, "bubblewrap")
     with fabric_of(migrated_dsn, tmp_path / "fabric") as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            await fabric.pool_runner(Devices(await app.database()), ROTA_FFMPEG="/absent/ffmpeg", **environ)
+            await fabric.pool_runner(Devices(await app._database()), ROTA_FFMPEG="/absent/ffmpeg", **environ)
             async with app.session("video.compile") as opened:
                 await opened.ffmpeg([*TONE, "tone.wav"])
                 assert (await opened.publish("tone.wav", expect=rota.Media(duration_s=1))).from_runner

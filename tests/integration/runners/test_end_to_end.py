@@ -54,7 +54,7 @@ class Deployment:
 
     async def runner_jobs(self) -> list[tuple[str, str, str, str]]:
         """Returns the target, state, job type and tenant of each ended runner job."""
-        rows = await (await self.app.database()).fetch(
+        rows = await (await self.app._database()).fetch(
             "SELECT place, state, kind, tenant FROM rota.ended_jobs WHERE place <> 'worker' ORDER BY place"
         )
         return [(row["place"], row["state"], row["kind"], row["tenant"]) for row in rows]
@@ -70,7 +70,7 @@ async def deploy(dsn: str, folder: Path, video: Path) -> AsyncIterator[Deploymen
             worker = app.worker()
             task = asyncio.create_task(worker.run())
             try:
-                yield Deployment(fabric, app, Devices(await app.database()))
+                yield Deployment(fabric, app, Devices(await app._database()))
             finally:
                 worker.stop(now=True)
                 await task
@@ -158,7 +158,7 @@ async def test_a_revoked_device_loses_its_session_and_the_job_is_retried_elsewhe
         await deployment.devices.revoke(device.device_id)
         await deployment.fabric.desktop(deployment.devices, "desk-2")
         assert await deployment.app.result(job, timeout_s=WAIT_S) == "films/out.mkv"
-        (row,) = await (await deployment.app.store()).show(job.id)
+        (row,) = await (await deployment.app._store()).show(job.id)
         assert row.tries == 2
 
 

@@ -95,7 +95,7 @@ def session(environ, tmp_path):
             ) as opened:
                 yield opened
         finally:
-            await app.sessions.stop()
+            await app._sessions.stop()
 
     return open_session
 
@@ -202,7 +202,7 @@ async def test_only_open_sessions_are_renewed(environ, tmp_path, monkeypatch):
         async with open_session() as later:
             await until_renewed(later)
     finally:
-        await app.sessions.stop()
+        await app._sessions.stop()
 
 
 async def test_an_engine_that_has_waited_asks_for_the_balance_again(session, refused):

@@ -51,8 +51,8 @@ async def test_a_template_that_no_runner_has_costs_nothing(deployment):
     with pytest.raises(rota.NoRunner, match="with the template slides"):
         async with app.workspace(template="slides", tenant="acme", wait_s=0.5):
             pass
-    await app.sessions.stop()
-    assert not await (await app.database()).fetch("SELECT FROM rota.usage_records WHERE org_id = 'acme'")
+    await app._sessions.stop()
+    assert not await (await app._database()).fetch("SELECT FROM rota.usage_records WHERE org_id = 'acme'")
 
 
 @pytest.mark.soak

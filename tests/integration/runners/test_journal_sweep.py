@@ -56,7 +56,7 @@ async def until(condition):
 
 
 async def test_a_sweep_deletes_only_the_journals_of_its_own_ended_jobs_and_abandoned_ones(app, store, dsn):
-    database, others = await app.database(), []
+    database, others = await app._database(), []
     for target, schema in ((dsn, "rota"), (app.settings.dsn, "other")):
         other_database = Database(Target(target, schema=schema))
         await other_database.fetch(f"CREATE SCHEMA {schema}")
@@ -76,7 +76,7 @@ async def test_a_sweep_deletes_only_the_journals_of_its_own_ended_jobs_and_aband
 
 
 async def test_a_block_that_continues_the_journal_of_an_ended_job_keeps_it(app, store):
-    database = await app.database()
+    database = await app._database()
     execution = await journal_of(store, uuid4(), database)
     await Journal(store, JournalKeys("a/project", execution)).open()
     await JournalSweeper(store, database).sweep()
@@ -96,12 +96,12 @@ async def test_a_sweep_deletes_nothing_outside_a_journal_whatever_its_marker_say
     forged = {f"workspace-journals/p/{name}": due for name in ("e", "%2E.", "%2E", "..%2F..", "e2%2F")}
     for key, content in (kept | forged).items():
         await store.write(key, content)
-    await JournalSweeper(store, await app.database()).sweep()
+    await JournalSweeper(store, await app._database()).sweep()
     assert {key async for key in store.keys("")} == set(kept)
 
 
 async def test_only_a_few_workers_of_a_large_fleet_sweep(app, monkeypatch):
-    database = await app.database()
+    database = await app._database()
     monkeypatch.setattr(worker_journals.random, "random", lambda: 0.99)
     for age, sweeps in (("1 hour", True), ("-1 hour", False)):
         await database.fetch(
@@ -113,7 +113,7 @@ async def test_only_a_few_workers_of_a_large_fleet_sweep(app, monkeypatch):
 
 
 async def test_a_role_without_privileges_identifies_the_same_queue(app):
-    database, role = await app.database(), f"sweeper_{uuid4().hex}"
+    database, role = await app._database(), f"sweeper_{uuid4().hex}"
     expected = (await open_jobs(database, ())).queue
     async with database.acquire() as conn:
         await conn.execute(f"BEGIN; CREATE ROLE {role}; SET LOCAL ROLE {role}")
@@ -130,7 +130,7 @@ async def test_gateways_and_workers_sweep_periodically(app, store, monkeypatch, 
 
     async def twice():
         for _ in range(2):
-            await journal_of(store, uuid4(), await app.database())
+            await journal_of(store, uuid4(), await app._database())
             await until(is_swept)
 
     if sweeper == "gateway":

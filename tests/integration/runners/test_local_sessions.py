@@ -265,7 +265,7 @@ async def test_the_handlers_written_for_runners_run_unchanged(tmp_path, migrated
             await task
         assert await keys_of(app) == [*keys, "uploads/film.mp4"]
         # No runner job exists, so nothing is charged.
-        assert len(await (await app.database()).fetch("SELECT id FROM rota.jobs")) == 2
+        assert len(await (await app._database()).fetch("SELECT id FROM rota.jobs")) == 2
 
 
 def test_doctor_says_what_local_sessions_would_find(tmp_path, migrated_dsn):

@@ -45,7 +45,7 @@ async def test_a_silent_ffmpeg_and_a_full_session_live_on_but_a_stuck_ffmpeg_is_
             return outcomes
 
         async with app:
-            devices = Devices(await app.database())
+            devices = Devices(await app._database())
             runner = await fabric.pool_runner(devices, ROTA_RUNNER_SLOTS="3", ROTA_RUNNER_QUOTA_MIB="12")
             worker = app.worker()
             working = asyncio.create_task(worker.run())

@@ -18,7 +18,7 @@ from tests.integration.runners.runner_fabric import fabric_of
 async def test_only_ffmpeg_has_a_low_priority(migrated_dsn, tmp_path):
     with fabric_of(migrated_dsn, tmp_path) as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            credential, marker = str(await Devices(await app.database()).new_credential()), str(uuid4())
+            credential, marker = str(await Devices(await app._database()).new_credential()), str(uuid4())
             environ = {"ROTA_RUNNER_CREDENTIAL": credential, "ROTA_RUNNER_CONTAINER": "none"}
             runner = fabric._runner("desk", ("--pool", "--low-priority"), environ)
             async with app.session("video.compile") as session:

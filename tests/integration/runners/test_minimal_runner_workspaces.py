@@ -68,7 +68,7 @@ async def test_it_answers_every_workspace_op_and_runs_no_code(migrated_dsn):
 async def test_the_engine_rebuilds_a_workspace_on_a_second_runner(migrated_dsn, tmp_path):
     with fabric_of(migrated_dsn, tmp_path / "fabric") as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            devices, base = Devices(await app.database()), f"http://127.0.0.1:{fabric.port}"
+            devices, base = Devices(await app._database()), f"http://127.0.0.1:{fabric.port}"
             codes = [str(await devices.new_code(ORG, name)) for name in ("first", "second")]
             async with (
                 minimal_runner(base, codes[0], image=IMAGE) as first,

@@ -130,7 +130,7 @@ async def pool_of(dsn, folder):
     with fabric_of(dsn, folder / "fabric") as fabric:
         (fabric.folder / "encoding.py").write_text(PROGRAM)
         async with rota.App(settings=fabric.settings) as app:
-            database = await app.database()
+            database = await app._database()
             yield Pool(fabric, app, database, str(await Devices(database).new_credential()))
 
 

@@ -48,7 +48,7 @@ async def test_a_retry_waits_for_the_busy_runner(migrated_dsn, tmp_path, wait_s)
                         await asyncio.Event().wait()
                     return ctx.job.tries, release.is_set()
 
-            devices = Devices(await app.database())
+            devices = Devices(await app._database())
             async with working(app), asyncio.timeout(WAIT_S):
                 await fabric.pool_runner(devices, "busy", ROTA_RUNNER_SLOTS="1")
                 await app.enqueue(hold)

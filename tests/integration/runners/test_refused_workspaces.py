@@ -17,7 +17,7 @@ async def test_a_refused_bubblewrap_runner_is_explained_on_both_sides(migrated_d
     environ = await asyncio.to_thread(environ_for, "bubblewrap")
     with fabric_of(migrated_dsn, tmp_path) as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            runner = await fabric.pool_runner(Devices(await app.database()), **environ)
+            runner = await fabric.pool_runner(Devices(await app._database()), **environ)
             await asyncio.to_thread(runner.says, "gateway_allow_bubblewrap is off")
             reasons = {"CloudPool": "gateway_allow_bubblewrap is off", "OrgRunner": "'acme' is connected to the gate"}
             for target, reason in reasons.items():

@@ -82,5 +82,5 @@ async def test_the_mark_survives_in_the_database_and_is_not_in_the_stored_json(m
 
         async with working(app):
             await app.result(await app.enqueue("work"), timeout_s=WAIT_S)
-        (row,) = await (await app.database()).fetch("SELECT result::text FROM rota.steps")
+        (row,) = await (await app._database()).fetch("SELECT result::text FROM rota.steps")
     assert seen == [False, False] and "runner" not in row["result"]

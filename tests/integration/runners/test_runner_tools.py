@@ -20,7 +20,7 @@ async def test_a_runner_gets_no_jobs_while_its_ffmpeg_is_gone_and_reports_a_cras
         (tmp_path / name).chmod(0o755)
     with fabric_of(migrated_dsn, tmp_path / "fabric") as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            runner = await fabric.pool_runner(Devices(await app.database()), ROTA_FFMPEG=str(tmp_path))
+            runner = await fabric.pool_runner(Devices(await app._database()), ROTA_FFMPEG=str(tmp_path))
             async with app.session("video.compile", target="CloudPool") as session:
                 with pytest.raises(rota.ProgramFailed, match=r"crashed with signal 6.*Assertion failed") as crash:
                     await session.ffmpeg(ARGV)

@@ -39,7 +39,7 @@ async def app_on(dsn, folder, *, runner=None, gateway=None):
 
     with fabric_of(dsn, folder, **environ(gateway)) as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            await fabric.pool_runner(Devices(await app.database()), **environ(runner))
+            await fabric.pool_runner(Devices(await app._database()), **environ(runner))
             yield app
 
 

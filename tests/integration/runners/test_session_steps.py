@@ -58,7 +58,7 @@ async def working(app):
 
 
 async def row_when(app, job, condition):
-    store = await app.store()
+    store = await app._store()
     async with asyncio.timeout(WAIT_S):
         while not condition(row := (await store.show(job.id))[0]):
             await asyncio.sleep(0.05)
@@ -74,7 +74,9 @@ async def ended_sessions(app, job):
     query = "SELECT j.state FROM rota.jobs j JOIN rota.runner_jobs r ON r.job_id = j.id WHERE r.execution_id = $1"
     async with asyncio.timeout(WAIT_S):
         while True:
-            states = [row["state"] for row in await (await app.database()).fetch(f"{query} ORDER BY j.id", str(job.id))]
+            states = [
+                row["state"] for row in await (await app._database()).fetch(f"{query} ORDER BY j.id", str(job.id))
+            ]
             if not {"queued", "leased"} & set(states):
                 return states
             await asyncio.sleep(0.05)
@@ -83,7 +85,7 @@ async def ended_sessions(app, job):
 async def sweep_next_year(app):
     store = store_of(app.settings)
     try:
-        await JournalSweeper(store, await app.database()).sweep(now=time.time() + YEAR_S)
+        await JournalSweeper(store, await app._database()).sweep(now=time.time() + YEAR_S)
     finally:
         await store.close()
 
@@ -140,7 +142,7 @@ async def test_a_step_with_a_session_waits_for_a_runner_and_is_retried_but_not_f
             await ctx.step("convert", convert, max_tries=5)
         return [published.key, published.bytes]
 
-    store = await app.store()
+    store = await app._store()
     async with working(app):
         job = await app.enqueue(tone, tenant="without-runners")
         row = await row_when(app, job, is_waiting)
@@ -169,7 +171,7 @@ async def test_files_outlast_a_long_sleep_a_failure_a_restart_and_again(deployme
         await row_when(app, job, lambda row: row.state is State.FAILED)
         await sweep_next_year(app)
 
-    store = await app.store()
+    store = await app._store()
     async with working(app):
         job = await app.enqueue(edit)
         await row_when(app, job, is_waiting)
@@ -202,7 +204,7 @@ async def test_the_journal_of_a_cancelled_job_with_steps_is_deleted_with_the_job
     await app.cancel(job)
     await sweep_next_year(app)
     assert await deployment.journal_keys()
-    await (await app.database()).fetch("DELETE FROM rota.ended_jobs WHERE id = $1", job.id)
+    await (await app._database()).fetch("DELETE FROM rota.ended_jobs WHERE id = $1", job.id)
     await sweep_next_year(app)
     assert await deployment.journal_keys() == []
 
@@ -222,13 +224,13 @@ async def test_another_worker_finds_the_files_of_a_step_that_a_killed_worker_rec
     job = await app.enqueue("edit", max_tries=20)
     with worker("first") as first:  # leaving the block sends SIGKILL
         await asyncio.to_thread(first.says, "recorded")
-    (step,) = (await (await app.store()).steps.load(job.id)).steps
+    (step,) = (await (await app._store()).steps.load(job.id)).steps
     (folder / "hang").unlink()
     with worker("second"):
         notes = await app.result(job, timeout_s=WAIT_S)
         assert max(int(path.removeprefix("notes/run-")) for path in notes) == step.epoch
         await until(is_deleted)
-    assert (await (await app.database()).fetch("SELECT sum(reserved + settled) FROM rota.runner_credits"))[0][0] == 5
+    assert (await (await app._database()).fetch("SELECT sum(reserved + settled) FROM rota.runner_credits"))[0][0] == 5
 
 
 async def test_the_example_of_the_guide_renders_in_memory_with_a_replay_after_each_step(tmp_path, monkeypatch):

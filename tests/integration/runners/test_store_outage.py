@@ -66,7 +66,7 @@ async def test_every_request_of_a_runner_and_its_worker_outlasts_an_outage(migra
                 objects_secret="secret-of-tests",
             )
             async with rota.App(settings=settings) as app:
-                await fabric.pool_runner(Devices(await app.database()), ROTA_RUNNER_CONTAINER="none")
+                await fabric.pool_runner(Devices(await app._database()), ROTA_RUNNER_CONTAINER="none")
                 async with app.session("video.compile") as session:
                     await session.stage("a.txt", source="in")
                     await session.publish("a.txt", to="one/a.txt")

@@ -30,7 +30,7 @@ async def test_unreadable_media_is_not_retried_and_is_recorded_as_bad_input(migr
                     await session.stage("in.mp4", source="uploads/film.mp4")
                     await session.ffmpeg(["-i", "in.mp4", "out.mkv"])
 
-            database = await app.database()
+            database = await app._database()
             await fabric.pool_runner(Devices(database))
             worker = app.worker()
             working = asyncio.create_task(worker.run())

@@ -74,7 +74,7 @@ async def site_of(dsn, folder, environ=None, **options):
         async def count(condition, expected):
             return len(await database.fetch(f"SELECT FROM rota.jobs WHERE {condition}")) == expected
 
-        database, worker = await app.database(), app.worker()
+        database, worker = await app._database(), app.worker()
         site.add, site.scaling, site.devices = add, scaling, Devices(database)
         site.has = lambda condition, expected: until(lambda: count(condition, expected))
         site.waits, site.runs = worker._slots.held.waits["awaits_runner"], worker._executor._running
@@ -140,7 +140,7 @@ async def test_a_tenant_at_its_cap_blocks_no_other(migrated_dsn, tmp_path):
 async def test_a_claim_of_chosen_jobs_keeps_the_limits_and_pauses(migrated_dsn):
     app = rota.App(settings=rota.Settings(dsn=migrated_dsn))
     try:
-        store = await app.store()
+        store = await app._store()
         ids = [added.id for added in await app.enqueue_many([NewJob("encode", tenant=name) for name in "aaabcd"])]
         await app.pause(tenant="b")
         request = ClaimRequest("encode", 10, 60, 3, None, Limits(fleet=2, tenant=1))

@@ -153,7 +153,7 @@ async def test_a_manual_retry_undoes_the_commands_of_the_steps_that_it_clears(ap
         with pytest.raises(rota.JobFailed, match="ConnectionError"):
             await app.result(job, timeout_s=WAIT_S)
         retried = True
-        await JobActions(await app.database()).retry(
+        await JobActions(await app._database()).retry(
             job.id, StepChoice(step, restart=step is None), actor=Actor("ann", "acme")
         )
         assert await app.result(job, timeout_s=WAIT_S) == files

@@ -68,7 +68,7 @@ async def test_a_runner_ends_during_a_command(migrated_dsn, tmp_path, runtime, s
             deployment.runner.signal(ending)
             await asyncio.to_thread(deployment.runner.status)
             await deployment.start_runner()
-            await (await app.database()).fetch("UPDATE rota.open_jobs SET lease_until = now() WHERE id = $1", lost_job)
+            await (await app._database()).fetch("UPDATE rota.open_jobs SET lease_until = now() WHERE id = $1", lost_job)
             await build
 
             assert [(recovery.op, recovery.files) for recovery in ws.recoveries] == [("exec", 4)]
@@ -90,14 +90,14 @@ async def test_an_idle_session_is_rebuilt_but_a_cancelled_one_is_not(migrated_ds
             await ws.write("x", "1")
 
             async def has_expired():
-                return (await app.sessions.client.job(ws.job_id)).ended
+                return (await app._sessions.client.job(ws.job_id)).ended
 
             await until(has_expired)
             assert await ws.read("x") == b"1"
             assert "session_idle" in ws.recoveries[-1].reason
         async with app.workspace(execution_id="e") as ws:
             assert await ws.read("x") == b"1"
-            await app.sessions.client.cancel(ws.job_id)
+            await app._sessions.client.cancel(ws.job_id)
             await until(has_expired)
             with pytest.raises(rota.SessionLost):
                 await ws.read("x")

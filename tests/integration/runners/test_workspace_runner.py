@@ -42,7 +42,7 @@ async def pool_of_one(dsn, folder, **more):
         client = GatewayClient(fabric.settings.gateway_url, token=TOKEN)
         async with rota.App(settings=fabric.settings) as app, contextlib.AsyncExitStack() as stack:
             stack.push_async_callback(client.close)
-            yield app, await fabric.pool_runner(Devices(await app.database()), **variables), client
+            yield app, await fabric.pool_runner(Devices(await app._database()), **variables), client
 
 
 def golden(name):

@@ -20,7 +20,7 @@ JOBS = """
 
 async def until_pool_is_online(app):
     async with asyncio.timeout(WAIT_S):
-        while not any(runner["kind"] == "CloudPool" for runner in (await app.sessions.client.runners())["runners"]):
+        while not any(runner["kind"] == "CloudPool" for runner in (await app._sessions.client.runners())["runners"]):
             await asyncio.sleep(0.1)
 
 
@@ -30,7 +30,7 @@ async def test_only_prefer_runner_moves_a_lost_workspace_to_the_pool(migrated_ds
         async with rota.App(settings=fabric.settings) as app:
             policy = rota.ComputePolicy(preference="runner-only")
             app.compute_policy(lambda _tenant: policy)
-            database = await app.database()
+            database = await app._database()
             desktop = await fabric.desktop(Devices(database), **runtime)
 
             async def targets():
@@ -45,7 +45,7 @@ async def test_only_prefer_runner_moves_a_lost_workspace_to_the_pool(migrated_ds
                 try:
                     await until_pool_is_online(app)
                     with monkeypatch.context() as patch, pytest.raises(rota.OwnRunnerUnavailable) as refused:
-                        patch.setattr(app.sessions._opener, "_wait_s", 0.1)
+                        patch.setattr(app._sessions._opener, "_wait_s", 0.1)
                         await workspace.read("notes.txt")
                     assert refused.value.code == "own_runner_unavailable"
                     assert await targets() == ["OrgRunner"] * 2

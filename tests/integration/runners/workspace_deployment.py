@@ -26,7 +26,7 @@ class Deployment:
 
     async def start_runner(self):
         """Starts the runner. It has the same folder each time, so it removes the containers of a killed one."""
-        self.runner = await self.fabric.pool_runner(Devices(await self.app.database()), **self.runtime)
+        self.runner = await self.fabric.pool_runner(Devices(await self.app._database()), **self.runtime)
 
     async def journal_keys(self):
         store = store_of(self.app.settings)

@@ -77,7 +77,7 @@ def queue(any_migrated_dsn):
 
 
 async def claim(bench, name, free, lease_s=3600):
-    limits = bench.app.handlers[name].kind.limits
+    limits = bench.app._handlers[name].kind.limits
     take = bench.store.claim_turns if limits else bench.store.claim
     return len(await take([ClaimRequest(name, free, lease_s, 3, limits=limits)], holder=Holder("test:1:aa")))
 

@@ -71,7 +71,7 @@ async def bench_of(dsn: str, *servers: StandIn, **settings: Any) -> AsyncIterato
     )
     conn = await asyncpg.connect(dsn)
     try:
-        yield Bench(app, await app.store(), conn)
+        yield Bench(app, await app._store(), conn)
     finally:
         await conn.close()
         await app.stop()
@@ -320,7 +320,7 @@ async def test_the_queue_position_counts_parked_calls_and_unclaimed_jobs(
             """Waits until exactly these blockers apply to the job."""
             give_up_at = time.monotonic() + WAIT_S
             while True:
-                facts = await MonitorQueries(await bench.app.database()).facts(await bench.row(job.id))
+                facts = await MonitorQueries(await bench.app._database()).facts(await bench.row(job.id))
                 explanation = explain(facts)
                 if tuple(gate.code for gate in explanation.gates) == codes:
                     return explanation

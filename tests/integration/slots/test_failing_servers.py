@@ -48,7 +48,7 @@ async def servers(tmp_path, monkeypatch):
 @asynccontextmanager
 async def busy(app, server):
     async with app.exec("hold_good") as run:
-        await until(lambda: running(server) and len(app.exec_servers.instances()) == 2)
+        await until(lambda: running(server) and len(app._exec_servers.instances()) == 2)
         yield
         run.cancel()
 
@@ -77,7 +77,7 @@ async def test_a_retry_waits_for_the_busy_server(migrated_dsn, servers, task, op
         async with bench.working():
             async with busy(bench.app, servers[1]):
                 job = await bench.app.enqueue("read")
-                await until(bench.app.exec_servers._demand.selective)
+                await until(bench.app._exec_servers._demand.selective)
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
 
 
@@ -125,9 +125,9 @@ async def test_a_retry_avoids_the_server_on_which_its_command_was_interrupted(mi
         async with bench.working():
             async with busy(bench.app, servers[1]):
                 job = await bench.app.enqueue("read")
-                await until(bench.app.exec_servers._demand.selective)
+                await until(bench.app._exec_servers._demand.selective)
             assert await bench.app.result(job, timeout_s=WAIT_S) == "good"
-        assert await MachineStore(await bench.app.database()).failing() == []
+        assert await MachineStore(await bench.app._database()).failing() == []
 
 
 async def test_a_deployment_counts_against_no_server(migrated_dsn, servers, tmp_path):
@@ -137,7 +137,7 @@ async def test_a_deployment_counts_against_no_server(migrated_dsn, servers, tmp_
         async with busy(bench.app, servers[1]), bench.working():
             await bench.app.enqueue("read")
             await until((tmp_path / "bad.calls").exists)
-        assert await MachineStore(await bench.app.database()).failing() == []
+        assert await MachineStore(await bench.app._database()).failing() == []
 
 
 async def test_without_a_database_a_repeated_call_finds_another_server_behind_a_balancer(servers):
@@ -146,7 +146,7 @@ async def test_without_a_database_a_repeated_call_finds_another_server_behind_a_
         try:
             assert not (await app.run("read", check=False)).receipt.ok
             balancer.backends = [servers[1].port]
-            pool = app.exec_servers._endpoints[0].pool
+            pool = app._exec_servers._endpoints[0].pool
             await until(lambda: not pool.is_dialling)
             pool.covered_until = pool._grown_at = None  # On a busy machine, the first call has already searched.
             assert (await app.run("read")).output == b"good"
@@ -165,7 +165,7 @@ async def test_the_wait_for_another_server_counts_towards_the_delay_of_its_job(m
 async def test_a_resting_server_returns_through_a_trial_that_fails_no_job(migrated_dsn, servers, tmp_path, monkeypatch):
     monkeypatch.setattr(health, "REFRESH_S", 0)
     async with bench_of(migrated_dsn, *servers) as bench:
-        app, store = bench.app, MachineStore(await bench.app.database())
+        app, store = bench.app, MachineStore(await bench.app._database())
         app.job("read", max_tries=2, retry=RETRY, exec="read")(read)
         app.job("once", max_tries=1)(read)
         app.job("unchecked", retry=rota.Fixed(3600))(unchecked)
@@ -186,11 +186,11 @@ async def test_a_resting_server_returns_through_a_trial_that_fails_no_job(migrat
             async with busy(app, servers[1]):
                 # More than the share of 4: waiting retries do not keep jobs from the idle server.
                 jobs = [await app.enqueue("read") for _ in range(6)]
-                await until(lambda: app.exec_servers._demand.selective() == {"read": 6})
+                await until(lambda: app._exec_servers._demand.selective() == {"read": 6})
             assert await results(jobs) == {"good"}
             assert [row.machine for row in await store.failing() if row.resting_since] == [servers[0].broker.name]
             assert await run("once", "step_once") == ({"good"}, 6)
-            assert app.exec_servers.standing({"read": ["read"]}).kinds["read"].slots == 1
+            assert app._exec_servers.standing({"read": ["read"]}).kinds["read"].slots == 1
             assert await run("read", "read", "read") == ({"good"}, 7)
             assert await run("unchecked") == ({"good"}, 8)
             (tmp_path / "bad").write_text("repaired")

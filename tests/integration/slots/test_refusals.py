@@ -49,7 +49,7 @@ async def app_of(*addresses):
 
 
 def is_refused(app):
-    return any(entry.refusal for entry in app.exec_servers._demand._entries.values())
+    return any(entry.refusal for entry in app._exec_servers._demand._entries.values())
 
 
 async def stream():
@@ -112,7 +112,7 @@ async def test_a_call_whose_program_is_missing_waits_for_a_server_that_has_not_c
     missing = {"tool": "/no/such/tool"} if is_announced else {}
     async with server("bad", more=lacking, missing=missing) as bad, app_of(bad.port, port) as app:
         call = asyncio.create_task(app.run("tool", check=False))
-        await until(lambda: app.exec_servers._demand.awaits_server)
+        await until(lambda: app._exec_servers._demand.awaits_server)
         if is_announced:
             with pytest.raises(rota.NoSlot, match=f"can start tool.*:{port}"):
                 await app.run("tool", wait_s=0.01)
@@ -144,7 +144,7 @@ async def test_a_refused_call_waits_for_a_server_that_restarts():
             port = good.port
         await good.stop()
         call = asyncio.create_task(app.run("echo", TEXT))
-        await until(lambda: app.exec_servers._demand.awaits_server)
+        await until(lambda: app._exec_servers._demand.awaits_server)
         async with server("again", port=port):
             assert (await call).output == b"hi"
 
@@ -181,7 +181,7 @@ async def test_a_job_is_requeued_if_its_stream_was_read_before_the_refusal(migra
         async with bench.working():
             async with busy(bench.app, good):
                 job = await bench.app.enqueue("echo")
-                await until(bench.app.exec_servers._demand.selective)
+                await until(bench.app._exec_servers._demand.selective)
             assert await bench.app.result(job, timeout_s=WAIT_S) == " there"
 
 
@@ -192,7 +192,7 @@ async def test_a_server_that_refuses_rests_and_returns_through_a_last_try(migrat
         server("good") as good,
         bench_of(migrated_dsn, bad, good) as bench,
     ):
-        app, store = bench.app, MachineStore(await bench.app.database())
+        app, store = bench.app, MachineStore(await bench.app._database())
 
         @app.job(at_most_once=True)
         async def echo(ctx: rota.Context, args: dict) -> str:
@@ -201,7 +201,7 @@ async def test_a_server_that_refuses_rests_and_returns_through_a_last_try(migrat
         async with bench.working():
             async with busy(app, good):
                 jobs = [await app.enqueue(echo, TEXT) for _ in range(3)]
-                await until(lambda: app.exec_servers._demand.selective() == {"echo": 3})
+                await until(lambda: app._exec_servers._demand.selective() == {"echo": 3})
             assert {await app.result(job, timeout_s=WAIT_S) for job in jobs} == {"hi"}
             assert [row.machine for row in await store.failing() if row.resting_since] == [bad.broker.name]
             for args, result, resting in [(TEXT, "hi", 1), ({}, "x", 0)]:
@@ -229,7 +229,7 @@ async def test_an_unchecked_command_that_a_shutdown_stops_runs_elsewhere(migrate
                 await until(lambda: running(bad))
                 await bad.stop()
             assert await bench.app.result(job, timeout_s=WAIT_S) == "hi"
-        assert await MachineStore(await bench.app.database()).failing() == []
+        assert await MachineStore(await bench.app._database()).failing() == []
 
 
 @pytest.mark.ci

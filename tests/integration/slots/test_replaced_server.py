@@ -22,7 +22,7 @@ async def rest(store, machine):
 async def test_the_alert_ends_when_the_server_has_left(migrated_dsn, monkeypatch):
     monkeypatch.setattr(registration, "CHANGE_REPORT_INTERVAL_S", 0.1)
     async with real_exec_server(SERVICES) as server, bench_of(migrated_dsn, server) as bench:
-        store = MachineStore(await bench.app.database())
+        store = MachineStore(await bench.app._database())
         for machine in (server.broker.name, "replaced:8750"):
             await rest(store, machine)
 

@@ -30,7 +30,7 @@ async def test_a_trial_needs_another_try_unless_the_server_has_refused(
 ):
     monkeypatch.setattr(health, "TIMEOUT_S", WAIT_S)
     async with rota.App(settings=rota.Settings(dsn=migrated_dsn)) as app:
-        database = await app.database()
+        database = await app._database()
         await database.fetch(REST, has_refused)
         call = Call("read", name="job", _attempt=attempt, _health=MachineStore(database))
         servers = health.ServerHealth(changed=lambda _failing: None)

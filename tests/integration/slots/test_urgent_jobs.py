@@ -33,7 +33,7 @@ def in_thread(ctx: rota.Context, text: str) -> None:
 
 async def until_waiting(app, folder, count):
     async with asyncio.timeout(WAIT_S):
-        while not (folder / "order").exists() or len(app.exec_servers.waiting_jobs()) != count:
+        while not (folder / "order").exists() or len(app._exec_servers.waiting_jobs()) != count:
             await asyncio.sleep(0.01)
 
 

@@ -91,7 +91,7 @@ async def test_a_sender_commits_while_the_job_ends_in_its_own_transaction(bench,
 @pytest.mark.ci
 async def test_a_handover_that_is_left_to_a_poll_asks_for_a_worker_and_is_not_overtaken(bench, connect, chat):
     job, conn = await bench.app.enqueue("chat", dedupe=KEY), await connect()
-    await Store(await bench.app.database()).claim([ClaimRequest("chat", 1, 3600, 1)], holder=Holder("here:1:aa"))
+    await Store(await bench.app._database()).claim([ClaimRequest("chat", 1, 3600, 1)], holder=Holder("here:1:aa"))
     await conn.execute(POST, "1")
     async with conn.transaction(isolation="repeatable_read"):
         await conn.execute("SELECT rota.succeed($1, NULL, NULL)", [job.id])
@@ -109,7 +109,7 @@ async def test_no_message_overtakes_a_handover_whoever_starts_the_successor(
     bench, connect, chat, *, isolation, snapshot, starter
 ):
     job, conn, other = await bench.app.enqueue("chat", dedupe=KEY), await connect(), await connect()
-    await Store(await bench.app.database()).claim([ClaimRequest("chat", 1, 3600, 1)], holder=Holder("here:1:aa"))
+    await Store(await bench.app._database()).claim([ClaimRequest("chat", 1, 3600, 1)], holder=Holder("here:1:aa"))
     begin = f"BEGIN ISOLATION LEVEL {isolation.replace('_', ' ')}; SELECT 1;"
     first, second, third = (POST.replace("$1", f"'{value}'") + "; COMMIT" for value in (1, 2, 3))
     start = second if starter == "a sender" else "SELECT rota.enqueue('chat', dedupe_key => 'chat'); COMMIT"

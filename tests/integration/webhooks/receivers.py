@@ -123,7 +123,7 @@ async def reach(app, target, state, count=1):
 
 
 async def sql(app, text, *args):
-    return [tuple(row) for row in await (await app.database()).fetch(text, *args)]
+    return [tuple(row) for row in await (await app._database()).fetch(text, *args)]
 
 
 async def drained(app):

@@ -17,7 +17,7 @@ EMIT_MANY = "SELECT count(rota.emit_event($1, jsonb_build_object('n', n))) FROM 
 
 
 async def keep_house(app, keep_s=3600):
-    await housekeeping.Housekeeping(Statements(await app.database(), SQL), keep_s=keep_s).run()
+    await housekeeping.Housekeeping(Statements(await app._database(), SQL), keep_s=keep_s).run()
 
 
 @pytest.mark.ci
@@ -279,7 +279,7 @@ async def test_deliveries_whose_jobs_were_cancelled_fail_and_can_be_replayed_by_
     for delivery in deliveries.items[:4]:
         await app.cancel(delivery.job_id)
     assert (await app.webhooks.delivery(deliveries[0])).state == "failed"
-    rounds = housekeeping.Housekeeping(Statements(await app.database(), SQL), keep_s=3600)
+    rounds = housekeeping.Housekeeping(Statements(await app._database(), SQL), keep_s=3600)
     for _ in range(3):
         await rounds.run()
     assert await app.webhooks.counts(target) == {"pending": 1, "failed": 4, "held": 0}
@@ -329,4 +329,4 @@ async def test_a_handler_emits_in_the_transaction_of_its_success(app, receiver):
     async with working(app):
         await drained(app)
     assert [event["data"] for event in receiver.events("a")] == [{"try": 2}]
-    assert list(app.handlers) == ["charge"]
+    assert list(app._handlers) == ["charge"]

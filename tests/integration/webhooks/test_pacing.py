@@ -23,7 +23,7 @@ BACKING_OFF = "SELECT 1 FROM rota.webhook_targets WHERE backoff_until > now() + 
 
 
 async def findings(app):
-    checks = examine_webhooks(await troubled_targets(await app.database()))
+    checks = examine_webhooks(await troubled_targets(await app._database()))
     assert all(check.level is Level.WARNING for check in checks)
     return [check.words.partition(" is ")[2] or check.words.partition(" has ")[2] for check in checks]
 
@@ -55,8 +55,8 @@ async def test_a_target_that_asks_to_wait_gets_one_probe_at_a_time_and_then_ever
             assert await findings(app) == ["backing off, with 280 pending deliveries"]
             assert await sql(app, "SELECT rota.demand()") == [(0,)]
             (waiting, *_) = await app.webhooks.deliveries(target, state="pending")
-            facts = await MonitorQueries(await app.database()).facts(
-                (await (await app.store()).show(waiting.job_id))[0]
+            facts = await MonitorQueries(await app._database()).facts(
+                (await (await app._store()).show(waiting.job_id))[0]
             )
             assert facts.target.probe_in_s > 600
 
@@ -140,7 +140,7 @@ async def test_simultaneous_claims_take_one_delivery_of_a_paced_target(app, pace
     target = await app.webhooks.add("https://hooks.example.com")
     await sql(app, EMIT_MANY, 200)
     await sql(app, f"UPDATE rota.webhook_targets SET {pace}")
-    statements = Statements(await app.database(), SQL)
+    statements = Statements(await app._database(), SQL)
     claim = "claim_deliveries.sql", [str(target.id)], [target.id], [9], 600, 12, "holder", "lost", [3]
     assert sum(map(len, await asyncio.gather(*(statements.fetch(*claim) for _ in range(12))))) == 1
 

@@ -22,7 +22,7 @@ SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class WHERE relnamespa
 @pytest.mark.parametrize("planned", ["while empty", "after analyze"])
 async def test_no_statement_reads_the_backlog_of_a_target(app, planned):
     big, small = [await app.webhooks.add("https://hooks.example.com", event_types=type) for type in "ab"]
-    statements = Statements(await app.database(), SQL)
+    statements = Statements(await app._database(), SQL)
     states, ids = ["pending", "failed"], [big.id, small.id]
 
     async def rows_read():
@@ -90,7 +90,7 @@ async def test_the_documented_grants_are_enough_to_emit_and_deliver(app, role_ds
         await drained(app)
         await reach(app, bad, "held")
         await reach(app, alerts, "delivered")
-        await Housekeeping(Statements(await worker_app.database(), SQL), keep_s=0).run()
+        await Housekeeping(Statements(await worker_app._database(), SQL), keep_s=0).run()
     assert await sql(app, "SELECT type FROM rota.webhook_emitted_events") == [("ping",)]
 
 
@@ -104,5 +104,5 @@ async def test_a_worker_without_the_grants_for_webhooks_runs_its_other_jobs(app,
         async with working(worker_app):
             await eventually(lambda: sql(app, "SELECT 1 FROM rota.servers WHERE kinds ? 'rota.webhook'"))
             assert await app.result(await app.enqueue("greet"), timeout_s=60) == "hello"
-        await Housekeeping(Statements(await worker_app.database(), SQL), keep_s=0).run()
+        await Housekeeping(Statements(await worker_app._database(), SQL), keep_s=0).run()
     assert not receiver.requests

@@ -102,7 +102,7 @@ def in_main(ctx: rota.Context, name: str):
 async def main():
     jobs = [await app.enqueue(in_main, name) for name in ("subclass of listed", "in both")]
     await drain(app, timeout_s=timedelta(minutes=2))
-    print(*[(await (await app.store()).show(job.id))[0].state for job in jobs])
+    print(*[(await (await app._store()).show(job.id))[0].state for job in jobs])
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ async def test_work_belongs_to_the_tenant_of_the_job_that_starts_it(program):
     for job in jobs:
         await app.result(job)
     found = {}
-    for tenant, way, priority in await (await app.database()).fetch(
+    for tenant, way, priority in await (await app._database()).fetch(
         "SELECT tenant, payload->>'way', priority FROM rota.jobs WHERE kind = 'note'"
     ):
         found.setdefault(tenant, []).append(way)
@@ -48,7 +48,7 @@ async def test_a_target_has_the_kind_that_the_running_app_gave_it(program):
     await testing.drain(app)
     for job in jobs:
         await app.result(job)
-        rows = await (await app.database()).fetch("SELECT kind FROM rota.jobs WHERE parent_id = $1", job.id)
+        rows = await (await app._database()).fetch("SELECT kind FROM rota.jobs WHERE parent_id = $1", job.id)
         assert {row["kind"] for row in rows} == {"first", "second", "ours", "foreign"}
 
 

@@ -225,7 +225,7 @@ async def test_an_unknown_role_prevents_the_start(migrated_dsn: str) -> None:
             bench.app.worker()
     with pytest.raises(SettingsError, match="has the queue 'all'"):
         declare_recording(bench, "more", queue="all")
-        bench.app.handlers  # noqa: B018
+        bench.app._handlers  # noqa: B018
 
 
 async def test_a_kind_without_a_worker_is_logged_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -62,7 +62,7 @@ class Bench:
 @pytest.fixture
 async def bench(migrated_dsn: str) -> AsyncIterator[Bench]:
     app = rota.App(settings=Settings(dsn=migrated_dsn, poll_s=0.05, stop_grace_s=0))
-    yield Bench(app, await app.store())
+    yield Bench(app, await app._store())
     await app.stop()
 
 
@@ -117,7 +117,7 @@ async def test_a_worker_records_how_each_try_ended(bench: Bench) -> None:
             (4, "done", worker.holder),
         ]
         assert ((await bench.tries(job))[2].error or "").startswith("ValueError: no luck (test_history.py:")
-        assert dict(worker.ends) == {"snoozed": 1, "yielded": 1}
+        assert dict(worker._ends) == {"snoozed": 1, "yielded": 1}
     assert await bench.tries(simple) == []
     assert await bench.overlap_s(job) == 0
 
@@ -133,14 +133,14 @@ async def test_a_coroutine_that_stalls_is_stopped(bench: Bench) -> None:
     async with working(bench.app) as worker:
         assert (await bench.ends(job)).state is State.FAILED
         (one,) = await bench.tries(job)
-        assert (one.ended, worker.ends["stopped"]) == ("stopped", 1)
+        assert (one.ended, worker._ends["stopped"]) == ("stopped", 1)
         assert "made no progress" in (one.error or "")
 
 
 async def test_a_child_is_recorded_as_killed_or_stopped_depending_on_whether_it_obeys(migrated_dsn: str) -> None:
     app = rota.App(settings=Settings(dsn=migrated_dsn, poll_s=0.05, stop_grace_s=0, cancel_grace_s=3))
     app.job("talk", isolation="process", lease_s=60.0)(talk)
-    bench = Bench(app, await app.store())
+    bench = Bench(app, await app._store())
     async with working(app) as worker:
         deaf, listening = await app.enqueue("talk", Order("deaf")), await app.enqueue("talk", Order("listen"))
         for job in (deaf, listening):
@@ -152,7 +152,7 @@ async def test_a_child_is_recorded_as_killed_or_stopped_depending_on_whether_it_
             assert (await bench.ends(job)).state is State.CANCELLED
         assert [one.ended for one in await bench.tries(deaf)] == ["killed"]
         assert [one.ended for one in await bench.tries(listening)] == ["stopped"]
-        assert dict(worker.ends) == {"killed": 1, "stopped": 1}
+        assert dict(worker._ends) == {"killed": 1, "stopped": 1}
     await app.stop()
 
 
@@ -238,10 +238,10 @@ async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
             # Not earlier: a poll looks only for leases that have expired since about the previous one.
             await conn.execute("UPDATE rota.open_jobs SET lease_until = now(), grace_until = now(), max_tries = 1")
             assert (await bench.ends(job)).last_error == "The lease ran out on the last try"
-            await until(lambda: worker.stops.reported)
+            await until(lambda: worker._stops.reported)
             (one,) = await bench.tries(job)
             assert one.ended == "lost" and one.stopped_at is not None
-            assert worker.stops.overlap_seconds_total == await bench.overlap_s(job) == 0
+            assert worker._stops.overlap_seconds_total == await bench.overlap_s(job) == 0
     finally:
         await conn.close()
         await app.stop()

@@ -33,5 +33,5 @@ async def test_a_wrapped_input_failure_is_not_retried(migrated_dsn, handler, opt
         finally:
             worker.stop(now=True)
             await working
-        row = (await (await app.store()).show(job.id))[0]
+        row = (await (await app._store()).show(job.id))[0]
     assert row.tries == 1 and "ExceptionGroup" in row.last_error

@@ -32,7 +32,7 @@ async def working(dsn: str, **options: object) -> AsyncIterator[tuple[rota.App, 
     worker = app.worker()
     run = asyncio.create_task(worker.run())
     try:
-        yield app, await app.store()
+        yield app, await app._store()
     finally:
         worker.stop()
         await asyncio.wait_for(run, WAIT_S)
@@ -205,7 +205,7 @@ async def test_a_stopping_worker_releases_the_job(migrated_dsn: str, tmp_path: P
         job = await app.enqueue("obey", Order("stubborn", str(tmp_path / "pid")))
         grandchild = int(await wait_for_file(tmp_path / "pid"))
     async with rota.App(settings=Settings(dsn=migrated_dsn)) as app:
-        row = (await (await app.store()).show(job.id))[0]
+        row = (await (await app._store()).show(job.id))[0]
     assert (row.state, row.tries) == ("queued", 0)
     assert has_exited(grandchild)
     assert children() == []
@@ -218,7 +218,7 @@ def test_a_handler_that_no_child_can_import_is_refused() -> None:
     def local(ctx: rota.Context) -> None: ...
 
     with pytest.raises(rota.SettingsError, match="'local' has isolation='process', but is defined inside"):
-        _ = app.handlers
+        _ = app._handlers
 
 
 @contextlib.asynccontextmanager
@@ -230,7 +230,7 @@ async def calling(dsn: str, server: StandIn, **options: object) -> AsyncIterator
     worker = app.worker()
     run = asyncio.create_task(worker.run())
     try:
-        yield app, await app.store()
+        yield app, await app._store()
     finally:
         worker.stop()
         await asyncio.wait_for(run, WAIT_S)

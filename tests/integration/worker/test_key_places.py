@@ -45,8 +45,8 @@ async def test_jobs_keep_their_place_before_a_backlog_without_a_full_scan(app, k
             await asyncio.sleep(0.01)
 
     jobs = await app.enqueue_many([work.using(**key if number < 3 else {}).new(number) for number in range(50)])
-    await (await app.database()).fetch("UPDATE rota.open_jobs SET run_after = run_after - interval '1 minute'")
-    await (await app.store()).admit()
+    await (await app._database()).fetch("UPDATE rota.open_jobs SET run_after = run_after - interval '1 minute'")
+    await (await app._store()).admit()
     async with working(app):
         await app.result(jobs[2], timeout_s=60)
     assert started.index(2) <= 4
@@ -64,7 +64,7 @@ async def test_the_mutex_passes_jobs_that_cannot_start(app):
 
 async def test_a_job_that_loses_its_place_still_asks_for_a_worker(app):
     app.job("work")(lambda: None)
-    quota, database = rota.KeyLimit("api", rate=rota.Rate(1, 3600)), await app.database()
+    quota, database = rota.KeyLimit("api", rate=rota.Rate(1, 3600)), await app._database()
     jobs = await app.enqueue_many([app.new("work", key_limit=quota, queue=queue) for queue in ("gpu", None)])
     async with working(app):
         await app.result(jobs[1], timeout_s=60)
@@ -81,9 +81,9 @@ async def test_an_urgent_job_takes_the_place_of_one_that_has_not_started(app):
     jobs = []
     for priority in (0, 9):
         jobs.append(await app.enqueue("work", key_limit=MUTEX, priority=priority))
-        await (await app.store()).admit()
+        await (await app._store()).admit()
     async with working(app), asyncio.timeout(60):
-        while not await (await app.database()).fetch(
+        while not await (await app._database()).fetch(
             "SELECT FROM rota.jobs WHERE priority = 9 AND key_stage = 'admitted'"
         ):
             await asyncio.sleep(0.05)

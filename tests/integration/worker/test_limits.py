@@ -236,13 +236,13 @@ async def test_a_job_stays_queued_until_the_allowance_of_its_kind_is_raised(benc
     allowed = 0
     added = await bench.app.enqueue(cut)
     worker = bench.app.worker()
-    worker.allow("cut", lambda: allowed)
+    worker._allow("cut", lambda: allowed)
     task = asyncio.create_task(worker.run())
     try:
         await until(worker.ready.is_set, what="the worker has polled")
         assert (await bench.row(added.id)).state is State.QUEUED
         allowed = 1
-        worker.look_again()
+        worker._look_again()
         assert (await bench.ends(added.id)).state is State.DONE
     finally:
         worker.stop(now=True)

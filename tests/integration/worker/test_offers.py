@@ -130,6 +130,6 @@ async def test_a_notification_during_an_empty_claim_causes_another_claim(sleepy,
     async with working(sleepy.app) as worker:
         await until(lambda: is_subscribed(sleepy), what="the worker sleeps")
         monkeypatch.setattr(Claimer, "take", take_then_enqueue)
-        worker.look_again()
+        worker._look_again()
         await until(lambda: jobs, what="the enqueue")
         await sleepy.ends(jobs[0].id, within_s=SOON_S)

@@ -189,7 +189,7 @@ async def test_a_failed_claim_does_not_disown_the_prefetched_jobs(bench, patient
         await until(lambda: len(bench.ran) == 2, what="two jobs start")
         monkeypatch.setattr(Store, "claim", claim)
         monkeypatch.setattr(Prefetcher, "extend", lambda *_, **__: [ClaimRequest("none", 1, 60.0, 3)])
-        worker.look_again()
+        worker._look_again()
         await until(lambda: len(claims) > 1, what="the worker claims again")
         assert [(await bench.row(job_id)).tries for job_id in ids] == [1, 1, 1, 1, 1, 0]
 

@@ -29,7 +29,7 @@ async def app(migrated_dsn):
 
 
 async def value(app, expression):
-    return (await (await app.database()).fetch(f"SELECT {expression}"))[0][0]
+    return (await (await app._database()).fetch(f"SELECT {expression}"))[0][0]
 
 
 @pytest.mark.soak
@@ -56,7 +56,7 @@ async def test_each_worker_runs_the_jobs_of_its_queues(app, tmp_path):
 
 @pytest.mark.parametrize("options", [{}, {"prefetch": 5}, {"limits": Limits(fleet=9)}, {"limits": Limits(fair=True)}])
 async def test_each_claim_keeps_to_its_queues(app, options):
-    store = Store(await app.database(), served=Served(("a",), ("guest",)))
+    store = Store(await app._database(), served=Served(("a",), ("guest",)))
     kinds = ["guest", "own"]
     jobs = {
         (await app.enqueue(kind, queue=queue, tenant="acme")).id: (kind, queue)
@@ -71,7 +71,7 @@ async def test_each_claim_keeps_to_its_queues(app, options):
 
 
 async def test_a_muted_kind_still_wakes_the_workers_of_another_queue(app):
-    store, woken = await app.store(), asyncio.Event()
+    store, woken = await app._store(), asyncio.Event()
     await store.wait("usual", kinds=["work"], seconds=300)
     assert await store.mute("usual", kinds=["work"], seconds=300) == {"work"}
     conn = await asyncpg.connect(app.settings.dsn)
@@ -121,7 +121,7 @@ async def test_competing_workers_keep_order_and_limits_through_retries_and_steps
 
 @pytest.mark.parametrize("key", [{"order_key": "k"}, {"key_limit": rota.KeyLimit("k", concurrency=1)}])
 async def test_open_transactions_lose_no_job_and_block_no_completion(app, key):
-    store, request = await app.store(), [ClaimRequest("work", 9, 60, 3)]
+    store, request = await app._store(), [ClaimRequest("work", 9, 60, 3)]
 
     async def started():
         async with asyncio.timeout(60):
@@ -146,7 +146,7 @@ async def test_open_transactions_lose_no_job_and_block_no_completion(app, key):
 
 async def test_an_admission_reports_each_job(app):
     await app.enqueue_many([app.new("work", order_key=key) for key in "aabc"])
-    assert (await (await app.store()).admit()).kinds == ["work"] * 3
+    assert (await (await app._store()).admit()).kinds == ["work"] * 3
 
 
 async def test_a_worker_without_jobs_does_not_wait_for_a_larger_admission(app, monkeypatch):
@@ -170,10 +170,10 @@ async def test_demand_counts_what_could_start_in_each_queue(app):
     limited = app.new("work", queue="build:big", key_limit=rota.KeyLimit("k", concurrency=3))
     await app.enqueue_many([limited] * 20)
     assert await demand() == [1, 0, 1]
-    await (await app.store()).admit()
+    await (await app._store()).admit()
     await app.enqueue_many([app.new("work")] * 2)
     assert await demand() == [5, 2, 3]
-    await (await app.store()).claim([ClaimRequest("work", 9, 60, 3)], holder="test")
+    await (await app._store()).claim([ClaimRequest("work", 9, 60, 3)], holder="test")
     assert await demand() == [5, 2, 3]
     await app.enqueue_many([app.new("work", queue="build:big")] * 20)
     assert await value(app, "rota.workers_needed()") == 3

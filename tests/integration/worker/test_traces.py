@@ -67,7 +67,7 @@ async def main():
         await app.enqueue("coroutine", max_tries=1, priority=-1)
         worker = app.worker()
         running = asyncio.ensure_future(worker.run())
-        store = await app.store()
+        store = await app._store()
         async with asyncio.timeout(60):
             while len(ended := await store.page(ENDED, limit=9)) < 4:
                 await asyncio.sleep(0.02)

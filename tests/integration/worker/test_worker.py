@@ -94,7 +94,7 @@ async def made_bench(dsn: str, **settings: Any) -> AsyncIterator[Bench]:
     app = rota.App(settings=Settings(dsn=dsn, **{"poll_s": 0.1, "stop_grace_s": 5.0, **settings}))
     conn = await asyncpg.connect(dsn)
     try:
-        yield Bench(app, await app.store(), conn)
+        yield Bench(app, await app._store(), conn)
     finally:
         await conn.close()
         await app.stop()

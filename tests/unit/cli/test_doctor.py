@@ -30,7 +30,7 @@ def doctor(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) 
         async def run_checks(*_: object) -> list[Check]:
             return list(checks)
 
-        monkeypatch.setattr(module.App, "database", nothing)
+        monkeypatch.setattr(module.App, "_database", nothing)
         monkeypatch.setattr(module, "run_checks", run_checks)
         monkeypatch.setattr(terminal, "out", Console(width=width, highlight=False, markup=False, color_system=None))
         status = 0

@@ -33,7 +33,7 @@ def add(a: int, b: int): ...
 """
 APP_MODULES_MAX = 108
 """The budget for Rota's own modules in that program. `./dev bench application import` shows what they cost."""
-USE = "app.target, app.handlers, app.sync.objects, app.sync.schedules, app.sync.webhooks, add.new(1, 2)"
+USE = "app.target, app._handlers, app.sync.objects, app.sync.schedules, app.sync.webhooks, add.new(1, 2)"
 ROTA = """
 import contextlib, io
 sys.argv = ["rota", {words}]
@@ -98,7 +98,7 @@ def test_the_list_of_commands_imports_no_command() -> None:
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("words", [("jobs", "list"), ("worker",), ("passes", "list"), ("pause",), ("migrate",)])
+@pytest.mark.parametrize("words", [("jobs", "list"), ("worker",), ("schedules", "list"), ("pause",), ("migrate",)])
 def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> None:
     modules = rota(*words, "--help")
     assert f"rota.cli.{COMMANDS[words[0]].module}" in modules

@@ -94,7 +94,7 @@ async def test_a_periodic_task_cannot_replace_its_payload(app):
     async def tick(ctx):
         return rota.Again(3600, payload={"due_at": "2020-01-01T00:00:00Z"})
 
-    with in_memory(app, passes=True) as queue:
+    with in_memory(app, schedules=True) as queue:
         ran, *_ = await queue.drain(for_s=61)
         with pytest.raises(rota.JobFailed, match="a schedule's jobs"):
             await app.result(ran.job.id)

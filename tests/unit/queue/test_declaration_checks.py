@@ -68,7 +68,7 @@ def test_an_invalid_option_is_refused_by_the_decorator(app, options, message):
         with pytest.raises(rota.SettingsError, match="Task 'work' has") as refused:
             decorator(**options)(work)
         assert message in str(refused.value)
-    assert (app.handlers, app.passes) == ({}, {})
+    assert (app._handlers, app._passes) == ({}, {})
 
 
 @pytest.mark.parametrize("options", [{"priority": "high"}, {"priority": 2**31}, {"first_after_s": "5"}])
@@ -79,7 +79,7 @@ def test_an_invalid_option_of_a_pass_is_refused(app, options):
 
 def test_a_class_with_a_static_method_is_a_retry_policy(app):
     app.job(retry=Static)(work)
-    assert app.handlers["work"].kind.retry is Static
+    assert app._handlers["work"].kind.retry is Static
 
 
 def test_a_method_may_have_a_payload_type(app):
@@ -87,7 +87,7 @@ def test_a_method_may_have_a_payload_type(app):
         def send(self, ctx, payload): ...
 
     app.job(payload=set[int])(Mailer().send)
-    assert app.handlers["send"].decode("[1]") == {1}
+    assert app._handlers["send"].decode("[1]") == {1}
 
 
 @pytest.mark.parametrize(

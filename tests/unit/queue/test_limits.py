@@ -72,7 +72,7 @@ def test_settings_override_the_declared_limits() -> None:
     @app.job(limit="cpu", urgent_priority=5)
     def scan() -> None: ...
 
-    kinds = {name: handler.kind for name, handler in app.handlers.items()}
+    kinds = {name: handler.kind for name, handler in app._handlers.items()}
     assert kinds["build"].limits == Limits(3, 2, False, Rate(5, per_s=10))
     assert (kinds["render"].cpu_bound, kinds["render"].urgent_priority) == (True, 5)
     assert kinds["render"].limit >= 1

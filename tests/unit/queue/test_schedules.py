@@ -56,7 +56,7 @@ def test_schedules_and_passes_continue_after_an_expired_run():
     @other.task
     def beat(): ...
 
-    with in_memory(other, passes=True) as queue:
+    with in_memory(other, schedules=True) as queue:
         other.sync.schedules.set("s", beat, cron="* * * * *", expires=10)
         queue.clock.advance(90)
         assert len(queue.sync.drain(for_s=30)) == 2

@@ -103,7 +103,7 @@ class DefinedLater:
 @pytest.mark.parametrize("hint", UNRESOLVABLE)
 def test_functions_run_and_their_other_annotations_apply(load, hint):
     program = load(PROGRAM, hint)
-    with in_memory(program.app, passes=True) as queue:
+    with in_memory(program.app, schedules=True) as queue:
         payloads = {"handler": {"day": "2030-02-03"}, "object": "2030-02-03", "partial": "2030-04-03", "stepped": None}
         for kind, payload in payloads.items():
             program.app.sync.enqueue(kind, payload)
@@ -128,7 +128,7 @@ async def test_a_password_function_gets_its_arguments(load):
 def test_a_payload_type_that_is_needed_is_named(load):
     program = load("@app.job\ndef work(ctx, payload: HINT): pass")
     with pytest.raises(rota.SettingsError, match="payload type 'Missing' of task 'work' cannot be resolved"):
-        _ = program.app.handlers
+        _ = program.app._handlers
 
 
 def test_a_context_is_recognized_by_the_text_of_its_annotation(load):

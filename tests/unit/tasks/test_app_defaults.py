@@ -25,7 +25,7 @@ def test_a_kinds_own_options_override_the_defaults_and_drop_those_that_they_cont
     app.task(work, name="once", at_most_once=True)
     app.job("alert", isolation="thread")(lambda: None)
     app.every(60, name="periodic")(work)
-    kinds = {name: handler.kind for name, handler in app.handlers.items()}
+    kinds = {name: handler.kind for name, handler in app._handlers.items()}
     assert {name: (kind.timeout_s, kind.retry == retry, kind.on_failure) for name, kind in kinds.items()} == {
         "plain": (60, True, "alert"),
         "own": (None, True, "alert"),
@@ -45,7 +45,7 @@ def test_qualified_names_have_the_module_and_a_job_keeps_its_metadata():
     app = make_app(qualified_names=True)
     task = app.task(work)
     app.task(work, name="chosen")
-    assert list(app.handlers) == [f"{__name__}.work", "chosen"]
+    assert list(app._handlers) == [f"{__name__}.work", "chosen"]
     with in_memory(app) as queue:
         task.using(metadata={"request": 7}).enqueue()
         assert queue.sync.drain()[0].result == {"request": 7}
@@ -67,7 +67,7 @@ def test_a_task_overrides_or_clears_the_default_queue():
     app.task(work, name="plain")
     app.task(work, name="cleared", queue=None)
     app.every(60, name="scheduled", queue="mail")(lambda: None)
-    assert [handler.kind.queue for handler in app.handlers.values()] == ["bulk", "default", "mail"]
+    assert [handler.kind.queue for handler in app._handlers.values()] == ["bulk", "default", "mail"]
     with in_memory(app, schedules=True) as queue:
         (run,) = queue.sync.drain(queues=["mail"], for_s=61)
         assert run.job.task == app.sync.status(run.job.id).task == "scheduled"

@@ -48,7 +48,7 @@ def declare_all(owner):
 
 
 def described(app):
-    return {name: {**options, "payload_type": None} for name, (_, options) in app._functions.items()}, app.passes
+    return {name: {**options, "payload_type": None} for name, (_, options) in app._functions.items()}, app._passes
 
 
 @pytest.mark.parametrize("qualified", [False, True])
@@ -58,11 +58,11 @@ def test_an_app_gets_what_its_own_decorators_would_declare(qualified, is_late):
     direct, blueprint = make_app(**options), rota.Blueprint(qualified_names=qualified)
     declare_all(direct)
     app = make_app(*[blueprint] * is_late, **options)
-    assert not app.handlers
+    assert not app._handlers
     declare_all(blueprint)
     app.include(blueprint)
     assert described(app) == described(direct)
-    assert [one.kind.is_periodic for one in app.handlers.values()] == [False, True, True, False]
+    assert [one.kind.is_periodic for one in app._handlers.values()] == [False, True, True, False]
 
 
 def test_a_task_enqueues_only_after_the_include(blueprint, send):
@@ -100,7 +100,7 @@ def test_tasks_of_another_blueprint_can_be_scheduled_and_follow_a_failure(bluepr
     blueprint.task(lambda: None, name="risky", on_failure=clean)
     app = make_app(blueprint, package)
     app.cron("@daily")(clean)
-    assert [app.handlers["risky"].kind.on_failure] == list(app.passes) == [f"{__name__}.clean"]
+    assert [app._handlers["risky"].kind.on_failure] == list(app._passes) == [f"{__name__}.clean"]
     assert not make_app(package).passes
 
 
@@ -145,4 +145,4 @@ def test_a_program_may_use_the_name_include_itself():
 
     app = Plugins()
     declare_all(app)
-    assert (app.include, len(app.handlers)) == (["shop.mail"], 4)
+    assert (app.include, len(app._handlers)) == (["shop.mail"], 4)

@@ -356,7 +356,7 @@ def test_an_unusable_annotation_is_reported_by_the_enqueue_and_by_the_worker(app
     @app.task
     def early(size: "Missing"): ...  # noqa: F821
 
-    for use in (lambda: early.new(1), lambda: app.handlers):
+    for use in (lambda: early.new(1), lambda: app._handlers):
         with pytest.raises(rota.SettingsError, match=r"parameter 'size' of task 'early'.*'Missing' is not defined"):
             use()
 
@@ -407,7 +407,7 @@ def test_wrong_options_are_refused_with_advice(app):
 
 def test_a_task_can_be_named(app):
     names = [app.task("a")(send_email).name, app.task(name="b")(send_email).name, app.task(send_email, name="c").name]
-    assert names == list(app.handlers) == ["a", "b", "c"]
+    assert names == list(app._handlers) == ["a", "b", "c"]
 
 
 def test_a_partial_needs_a_name(app):
@@ -608,7 +608,7 @@ def test_a_task_runs_on_a_schedule_and_on_demand(app):
     def timed(run: rota.PassRun):
         return run.due_at.second
 
-    with in_memory(app, passes=True) as queue:
+    with in_memory(app, schedules=True) as queue:
         clean_up.enqueue(7)
         ran = queue.sync.drain(for_s=150)
     assert [each.result for each in ran if each.job.kind == "clean_up"] == [7, 30, 30]

@@ -49,7 +49,7 @@ def test_a_time_that_counts_from_the_start_in_2030_is_due_then(app):
 
 
 def test_periodic_tasks_keep_their_fixed_start_and_a_time_before_it_is_reported(app):
-    with in_memory(app, passes=True) as queue, freeze_time("2020-02-03"):
+    with in_memory(app, schedules=True) as queue, freeze_time("2020-02-03"):
         assert queue.clock.now == datetime(2030, 1, 1, 12, tzinfo=UTC)
         with pytest.warns(UserWarning, match="due at once"):
             app.sync.enqueue("remind", run_after=datetime.now(UTC) + timedelta(hours=1))

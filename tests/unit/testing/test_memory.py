@@ -66,8 +66,8 @@ async def test_the_database_is_never_used() -> None:
 
     with in_memory(app) as queue:
         await app.enqueue(work)
-        with pytest.raises(SettingsError, match=r"app\.use_queue"):
-            await app.store()
+        with pytest.raises(SettingsError, match=r"app\._use_queue"):
+            await app._store()
         with pytest.raises(SettingsError, match=r"queue\.drain"):
             app.worker()
         with pytest.raises(AssertionError, match="There is no job"):
@@ -100,8 +100,8 @@ async def test_the_previous_queue_and_exec_client_are_restored() -> None:
         with in_memory(app) as inner:
             await app.enqueue("inner")
         await app.enqueue("outer")
-        assert app.exec_servers is outer.answers
-    assert app.exec_servers is answers
+        assert app._exec_servers is outer.answers
+    assert app._exec_servers is answers
     assert [[row.kind for row in queue.jobs] for queue in (outer, inner)] == [["outer"], ["inner"]]
 
 
@@ -257,7 +257,7 @@ async def test_periodic_tasks_run_when_the_test_clock_advances() -> None:
 
     with in_memory(app, clock=clock):
         pass
-    with in_memory(app, clock=clock, passes=True) as queue:
+    with in_memory(app, clock=clock, schedules=True) as queue:
         assert states(queue) == [("nightly", "queued"), ("often", "queued")]
         ran = await queue.drain(for_s=2 * 86_400)
         assert due == [datetime(2030, 6, day, 3, tzinfo=UTC) for day in (1, 2)]

@@ -132,7 +132,7 @@ def test_a_handler_that_needs_a_thread_cannot_have_a_timeout(app):
         assert "'nested' cannot have timeout_s" in queue.sync.run_one(nested).reason
     app.job("limited", timeout_s=1)(nested)
     with pytest.raises(rota.SettingsError, match="'limited' cannot have timeout_s"):
-        _ = app.handlers
+        _ = app._handlers
 
 
 def misses_the_first_signal():

@@ -53,7 +53,7 @@ def run[T](work: Callable[[Command], Awaitable[T]], dsn: str | None, schema: str
         name = accounts_name(settings)
         _warn_of_selection(settings)
         async with App(settings=settings if name is None else replace(settings, database=name)) as program:
-            command = Command(await program.database(), settings)
+            command = Command(await program._database(), settings)
             result = await work(command)
         if name is not None and command.recorded and settings.console_accounts_grace_s:
             # Consoles keep a copy of the logins for an outage. A revocation must be in it when the command returns.

@@ -242,7 +242,7 @@ async def _enqueue(
     app: App, jobs: Sequence[NewJob], predecessors: Sequence[str], *, validated: bool, wait: bool, as_json: bool
 ) -> None:
     async with app:
-        store = await app.store()
+        store = await app._store()
         if not validated:
             await _check_kinds(store, jobs, as_json=as_json)
         if predecessors:

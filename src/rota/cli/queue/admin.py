@@ -44,7 +44,7 @@ def jobs(
 
     async def run() -> tuple[Overview, dict[JobId, str]]:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
-            database = await program.database()
+            database = await program._database()
             overview = await MonitorQueries(database).overview(viewer)
             return overview, await job_ids.for_list(database, [entry.id for entry in overview.failed])
 

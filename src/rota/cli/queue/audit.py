@@ -14,7 +14,7 @@ from rota.errors import DatabaseError, SettingsError
 async def record(program: App, action: str, details: dict[str, Any], *, as_json: bool) -> None:
     """Adds an entry where the console would. The change has been made, so a failure is only a warning."""
     settings = program.settings
-    database = await program.database()
+    database = await program._database()
     name = database.target.name
     if name is not None:
         details = {"database": name, **details}
@@ -23,7 +23,7 @@ async def record(program: App, action: str, details: dict[str, Any], *, as_json:
             main = accounts_name(replace(settings, database=None))
             if main not in (None, name):
                 async with App(settings=replace(settings, database=main)) as other:
-                    await Command(await other.database(), settings).record(action, **details)
+                    await Command(await other._database(), settings).record(action, **details)
                 return
     try:
         await Command(database, settings).record(action, **details)

@@ -89,7 +89,7 @@ class FilterCommand:
     async def _count(self, actor: Actor) -> tuple[SearchFilter, set[JobId], Counter[State]]:
         """Returns the filter as of now, the runs of schedules that it spares, and the matching jobs by state."""
         async with App(settings=self.settings) as app:
-            store = await app.store()
+            store = await app._store()
             now = await store.clock()
             wanted = self.job_filter.as_search(now=now)
             if self.action is Action.RETRY:
@@ -168,7 +168,7 @@ class FilterCommand:
             on_signals(stop)
         try:
             async with App(settings=self.settings) as app:
-                jobs = MatchingJobs(await app.database(), selected, actor=actor, excluded=excluded)
+                jobs = MatchingJobs(await app._database(), selected, actor=actor, excluded=excluded)
                 chunks = jobs.apply(self.action, reason=self.reason, to_queue=self.to_queue, choice=self.choice)
                 with progress_bar(_LABELS[self.action], total=total, hidden=self.as_json) as advance:
                     async for results in chunks:
@@ -176,7 +176,7 @@ class FilterCommand:
                         advance(len(results))
                         if stopping.is_set():
                             return False
-                await self._finish(await app.database(), actor, outcomes)
+                await self._finish(await app._database(), actor, outcomes)
         except asyncio.CancelledError:
             return False
         return True

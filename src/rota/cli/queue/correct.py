@@ -48,13 +48,13 @@ def correct(  # noqa: PLR0917 - the options of a command
 
     async def run() -> None:
         async with opened_app(dsn=dsn, schema=schema, ids=[job_id]) as program:
-            job = await find(await program.store(), job_id)
+            job = await find(await program._store(), job_id)
             if not is_ordinary(job):
                 raise SettingsError(NOT_ORDINARY)
             # The payload may have been copied from the console.
             restored = HiddenFields(program.settings.console_hidden_fields).restore(text, job.payload or "")
             try:
-                actions = JobActions(await program.database())
+                actions = JobActions(await program._database())
                 result = await actions.correct(job.id, restored, choice, actor=Actor(current_actor(), None))
             except StepError as error:
                 raise SettingsError(f"{error} Add --restart, --from-step NAME or --keep-steps.") from None

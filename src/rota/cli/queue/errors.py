@@ -54,7 +54,7 @@ def errors(  # noqa: PLR0917 - the options of a command
     wanted = ErrorFilter(kind=kind, tenant=tenant, within_s=since, failed_only=failed)
 
     async def work(program: App) -> None:
-        groups = ErrorGroups(await program.database(), EVERYTHING)
+        groups = ErrorGroups(await program._database(), EVERYTHING)
         if shown is None:
             await _list_groups(groups, wanted, order=order, limit=limit, as_json=as_json)
         else:

@@ -47,7 +47,7 @@ States = Annotated[
 Older = Annotated[
     str | None, typer.Option("--older", help="Only jobs older than this: 90s, 15m, 2h, 3d.", metavar="AGE")
 ]
-Newer = Annotated[str | None, typer.Option("--newer", "--since", help="Only jobs newer than this.", metavar="AGE")]
+Newer = Annotated[str | None, typer.Option("--since", help="Only jobs newer than this.", metavar="AGE")]
 Payload = Annotated[
     list[str] | None,
     typer.Option(
@@ -113,7 +113,7 @@ def parse_filter(
         states=wanted or None,
         tenant=tenant,
         older_s=parse_age(older, "--older"),
-        newer_s=parse_age(newer, "--newer"),
+        newer_s=parse_age(newer, "--since"),
     )
     return Selection(
         jobs=jobs,

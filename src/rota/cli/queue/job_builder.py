@@ -120,8 +120,8 @@ class JobBuilder:
             return self._decoders[kind]
         if kind.lstrip().startswith("{"):
             raise EnqueueError(f"The task is missing. It comes before the payload: {ROTA} jobs add TASK JSON.")
-        check_kind(kind, passes=self._app.passes, run_now=f"{ROTA} schedules run {kind}")
-        handlers = self._app.handlers
+        check_kind(kind, passes=self._app._passes, run_now=f"{ROTA} schedules run {kind}")
+        handlers = self._app._handlers
         if self._program is not None and kind not in handlers:
             tasks = shortened(", ".join(sorted(handlers))) or "none"
             hint = suggestion(kind, handlers) or f" Its tasks: {tasks}."

@@ -55,7 +55,7 @@ async def database_with(app: App, texts: Sequence[str]) -> str | None:
 
     async def search(name: str) -> None:
         try:
-            store = await app.on(name).store()
+            store = await app.on(name)._store()
             for text, bounds in zip(texts, ranges, strict=True):
                 if await store.show(*bounds, limit=1):
                     found[text].add(name)

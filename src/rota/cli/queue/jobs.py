@@ -67,7 +67,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="The page size.", metavar="N")] = 20,
     cursor: Annotated[
         str | None,
-        typer.Option("--cursor", "--after", help="Show the next page, starting after this job.", metavar="ID"),
+        typer.Option("--cursor", help="Show the next page, starting after this job.", metavar="ID"),
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,

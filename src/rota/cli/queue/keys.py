@@ -40,7 +40,7 @@ def list_keys(
     check_text("The key", key)
 
     async def work(program: App) -> None:
-        found = await key_backlogs(await program.database(), key=key, limit=limit)
+        found = await key_backlogs(await program._database(), key=key, limit=limit)
         if as_json:
             terminal.print_json(msgspec.to_builtins(found))
             return
@@ -78,7 +78,7 @@ def set_limit(  # noqa: PLR0917 - the options of a command
     limit = KeyLimit(key, concurrency=concurrency, rate=new_rate)
 
     async def work(program: App) -> None:
-        store = await program.store()
+        store = await program._store()
         changed = await store.set_key_limit(limit)
         if not changed and await limit_backlog(store.database, key) is None:
             raise JobNotFound(f"No queued or running job has the limit key {key!r}. See {ROTA} keys list.")

@@ -56,7 +56,7 @@ def limit(  # noqa: PLR0917 - the options of a command
         check_limits(kind, limits)
 
     async def work(program: App) -> None:
-        database = await program.database()
+        database = await program._database()
         if kind and limits:
             await set_override(database, kind, limits, set_by=current_actor(), merge=True)
             details: dict[str, object] = {"kind": kind, "worker_limit": worker_limit, "fleet_limit": fleet_limit}

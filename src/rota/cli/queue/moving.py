@@ -30,9 +30,7 @@ def move(  # noqa: PLR0917 - the options of a command
     ] = None,
     delay: Annotated[
         str | None,
-        typer.Option(
-            "--delay", "--after", help="The new delay from now: 90s, 15m, 2h, 3d. 0s means at once.", metavar="TIME"
-        ),
+        typer.Option("--delay", help="The new delay from now: 90s, 15m, 2h, 3d. 0s means at once.", metavar="TIME"),
     ] = None,
     queue: filters.Queues = None,
     kind: filters.Kinds = None,

@@ -103,7 +103,7 @@ def resume(  # noqa: PLR0917 - the options of a command
                 # It has ended together with the pause of the task.
                 if not as_json:
                     ended = namesake
-            elif ended is None and kind not in await MonitorQueries(await program.database()).known_kinds():
+            elif ended is None and kind not in await MonitorQueries(await program._database()).known_kinds():
                 ended = await program.resume(queue=kind)
             else:
                 warn(f"The queue {kind} stays paused. To resume it: {ROTA} resume --queue {kind}", as_json=as_json)
@@ -154,7 +154,7 @@ def _similar_pause(pauses: Sequence[Pause], kind: str | None, queue: str | None,
 
 
 async def _resume_machine(program: App, machine: str, *, as_json: bool) -> None:
-    store = MachineStore(await program.database())
+    store = MachineStore(await program._database())
     services = await store.resume(machine)
     if as_json:
         report = {"machine": machine, "services": services} if services else None
@@ -173,7 +173,7 @@ async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
 
     The kind stays paused, because it may be about to be deployed. The queue's pause then ends by itself.
     """
-    database = await program.database()
+    database = await program._database()
     queries = MonitorQueries(database)
     matching_queues = await queries.queues(name=name)
     is_queue = matching_queues.total > 0
@@ -190,7 +190,7 @@ async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
 
 
 async def _warn_if_empty(program: App, queue: str, *, as_json: bool) -> None:
-    page = await MonitorQueries(await program.database()).queues()
+    page = await MonitorQueries(await program._database()).queues()
     others = {one.queue: one for one in page.queues}
     own = others.pop(queue, None)
     if own is None:

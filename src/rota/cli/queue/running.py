@@ -30,6 +30,6 @@ def run_on_store(
 
     async def run() -> None:
         async with opened_app(dsn=dsn, schema=schema, ids=ids) as program:
-            await work(await program.store())
+            await work(await program._store())
 
     asyncio.run(run())

@@ -1,4 +1,4 @@
-"""`rota schedules`: manages the stored schedules, and hands those in the code over to `passes`.
+"""`rota schedules`: manages the stored schedules, and hands those in the code over to `code_schedules`.
 
 The two have different JSON forms, so with --json a command covers only stored schedules, or only those --in-code.
 """
@@ -13,7 +13,7 @@ from rota.app import App
 from rota.cli import database_option
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, duration_option, program_name
-from rota.cli.queue import audit, job_flags, passes
+from rota.cli.queue import audit, code_schedules, job_flags
 from rota.cli.queue.add import app_for_jobs, job_from_argument
 from rota.cli.queue.job_builder import JobBuilder
 from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
@@ -27,7 +27,7 @@ from rota.queue.schedules import Schedule, label_of
 
 NAMESAKES_MAX: Final = 10_000
 """The most stored schedules that are read to see whether a tenant's has the name of one in the code."""
-_IN_CODE: Final = {"run": passes.run_each, "pause": passes.pause_each, "resume": passes.resume_each}
+_IN_CODE: Final = {"run": code_schedules.run, "pause": code_schedules.pause, "resume": code_schedules.resume}
 
 app = typer.Typer(
     help="Manage schedules: those in the code (@app.every, @app.cron), and those stored in the database.",
@@ -92,7 +92,7 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
             details = {"name": name, "tenant": tenant, "kind": kind, "schedule": _timing(stored)}
             await audit.record(opened, "set_schedule", details, as_json=as_json)
             if location is None:
-                await warn_about_unknown_kinds(await opened.database(), [kind], as_json=as_json)
+                await warn_about_unknown_kinds(await opened._database(), [kind], as_json=as_json)
         if as_json:
             terminal.print_json(msgspec.to_builtins(stored))
         else:
@@ -121,7 +121,9 @@ def list_schedules(  # noqa: PLR0917 - the options of a command
 
     async def work(program: App) -> None:
         if in_code:
-            await passes.print_list(program, await passes.declared(program, prefix=prefix), as_json=as_json)
+            await code_schedules.print_list(
+                program, await code_schedules.declared(program, prefix=prefix), as_json=as_json
+            )
             return
         found = await program.schedules.list(tenant=tenant, prefix=prefix, limit=limit + 1)
         if as_json:
@@ -195,12 +197,12 @@ def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = 
 
 async def _print_list(program: App, declared: list[PeriodicRow], stored: list[Schedule], *, is_filtered: bool) -> None:
     if not declared and not stored:
-        message = "No matching schedules." if is_filtered else passes.NONE_FOUND
+        message = "No matching schedules." if is_filtered else code_schedules.NONE_FOUND
         terminal.out.print(message)
         return
     if declared:
         terminal.out.print("In the code:")
-        await passes.print_list(program, declared, as_json=False)
+        await code_schedules.print_list(program, declared, as_json=False)
     if declared and stored:
         terminal.out.print("\nStored in the database:")
     if stored:
@@ -212,10 +214,10 @@ async def _also_in_code(program: App, tenant: str | None, *, prefix: str = "") -
     """Returns the schedules in the code. A tenant has none, and an enqueuer's database role sees only stored ones."""
     if tenant is not None:
         return []
-    (access,) = await monitor_statements(await program.database()).fetch("may_read_passes.sql")
+    (access,) = await monitor_statements(await program._database()).fetch("may_read_passes.sql")
     if not access["allowed"]:
         return []
-    return await passes.declared(program, prefix=prefix)
+    return await code_schedules.declared(program, prefix=prefix)
 
 
 def _check_selection(tenant: str | None, *, in_code: bool) -> None:
@@ -234,7 +236,7 @@ def _change(
             if await _change_stored(program, verb, name, tenant, as_json):
                 return
             await _require_in_code(program, verb, name, tenant, as_json)
-        await _IN_CODE[verb](program, [name], as_json=as_json)
+        await _IN_CODE[verb](program, name, as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
 

@@ -104,7 +104,7 @@ def send(  # noqa: PLR0917 - the options of a command
         async with _recipient(job_id, key, dsn=dsn, schema=schema) as (program, job):
             awaited = await _awaited(program, job, WaitType.MESSAGE)
             text = _checked(sent, lambda rounded: encode_message(name, rounded, idempotency_key))
-            store = await program.store()
+            store = await program._store()
             is_new = await store.steps.send(job.id, name, text, idempotency_key)
         outcome = _got("message", name, sent, awaited)
         if not is_new:
@@ -152,7 +152,7 @@ async def _recipient(
         app = App(settings=read_settings(dsn=dsn, schema=schema))
         job_id = str(await holder_of(app, key or ""))
     async with opened_app(dsn=dsn, schema=schema, ids=[job_id]) as program:
-        yield program, await find(await program.store(), job_id)
+        yield program, await find(await program._store(), job_id)
 
 
 def parse_value(text: str, *, may_be_text: bool = True) -> Any:
@@ -187,14 +187,14 @@ def _read_input(what: str) -> str:
 
 async def _awaited(program: App, job: JobRow, wait_type: WaitType) -> list[str]:
     """Returns the names of the signals or the messages that a job is waiting for."""
-    waits = await WaitQueries(await program.database()).waits([job])
+    waits = await WaitQueries(await program._database()).waits([job])
     return [wait.name for wait in waits.get(job.id, ()) if wait.type is wait_type and wait.name is not None]
 
 
 async def _send(program: App, job: JobRow, name: str, value: Any, *, as_json: bool) -> None:
     awaited = await _awaited(program, job, WaitType.SIGNAL)
     text = _checked(value, lambda rounded: encode_signal(name, rounded))
-    store = await program.store()
+    store = await program._store()
     is_new = await store.steps.signal(job.id, name, text)
     outcome = _got("signal", name, value, awaited)
     if not is_new:

@@ -26,7 +26,7 @@ def skip(
 
     async def run() -> bool:
         async with opened_app(dsn=dsn, schema=schema, ids=ids) as program:
-            store = await program.store()
+            store = await program._store()
             found = [await find(store, job_id) for job_id in ids]
             jobs = {job.id: job for job in found}
             skipped = await store.skip(jobs)

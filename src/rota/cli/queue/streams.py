@@ -30,7 +30,7 @@ def stream(
 
     async def run() -> None:
         async with opened_app(dsn=dsn, schema=schema, ids=[job_id]) as program:
-            job = await find(await program.store(), job_id)
+            job = await find(await program._store(), job_id)
             async for item in program.stream(job.id, offset=offset):
                 if as_json:
                     terminal.write(json.dumps(msgspec.to_builtins(item)) + "\n")

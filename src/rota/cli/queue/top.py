@@ -56,7 +56,7 @@ def top(
 
     async def run() -> None:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
-            queries = MonitorQueries(await program.database())
+            queries = MonitorQueries(await program._database())
             if as_json:
                 summary = await read_summary(queries)
                 terminal.print_json(summary.plain())

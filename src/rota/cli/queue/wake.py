@@ -32,7 +32,7 @@ def wake(
 
     async def run() -> bool:
         async with opened_app(dsn=dsn, schema=schema, ids=[job_id]) as program:
-            job = await find(await program.store(), job_id)
+            job = await find(await program._store(), job_id)
             woken = await program.wake(job.id, name)
             if as_json:
                 terminal.print_json({"id": str(job.id), "name": name, "woken": woken})
@@ -51,7 +51,7 @@ async def _why_not(program: App, job: JobRow, name: str | None) -> str:
     words = "is not sleeping"
     if name is not None:
         words += f" in step {name}"
-    waits = await WaitQueries(await program.database()).waits([job])
+    waits = await WaitQueries(await program._database()).waits([job])
     if waits.get(job.id):
         words += f"; it is waiting for {describe_waits(waits[job.id], job.now)}"
     return words

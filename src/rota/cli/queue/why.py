@@ -93,7 +93,7 @@ def why(
 
 async def _read_reports(program: App, job_id: str | None, key: str | None) -> list[_Report]:
     """Explains the job with this ID, or else every job that holds the key."""
-    database = await program.database()
+    database = await program._database()
     queries = MonitorQueries(database)
     store = Store(database)
     found: list[tuple[KeyHolder | None, JobRow | None]]

@@ -13,7 +13,6 @@ import typer
 
 from rota.errors import ArgvNotAllowed, SettingsError
 from rota.formats.hints import ROTA
-from rota.formats.textfiles import encoding_of
 from rota.io.terminal import fail, write
 from rota.runners.argv import Compiled, Listing, compile_argv
 from rota.runners.media.io.session_folder import SessionFolder
@@ -99,9 +98,10 @@ def _lines(file: BinaryIO) -> Iterator[str | None]:
     JSON is UTF-8 whatever the terminal's encoding is, unless its first bytes show UTF-16 or UTF-32.
     """
     buffered = file if isinstance(file, io.BufferedReader) else io.BufferedReader(file)  # type: ignore[type-var]
-    encoding = encoding_of(buffered.peek(4))
+    encoding = json.detect_encoding(buffered.peek(4))
     # Invalid bytes get their line rejected and do not stop the others.
-    with io.TextIOWrapper(buffered, encoding, "surrogateescape" if encoding == "utf-8" else "backslashreplace") as text:
+    errors = "surrogateescape" if encoding.startswith("utf-8") else "backslashreplace"
+    with io.TextIOWrapper(buffered, encoding, errors) as text:
         while line := text.readline(LINE_BYTES_MAX + 1):
             # The rest of a line that is too long is skipped, a piece at a time.
             piece = line

@@ -52,7 +52,7 @@ def show_credits(
 
 async def _read(settings: Settings, org: str | None, job_id: UUID | None) -> list[dict[str, object]]:
     async with App(settings=settings) as program:
-        database = await program.database()
+        database = await program._database()
         if job_id is not None:
             job = await RunnerStore(database).job(job_id)
             return [{"job_id": str(job.id), "org_id": job.org_id, **asdict(credits_of(job))}]

@@ -213,6 +213,6 @@ def _print_result(text: str, as_json: bool, fields: dict[str, object]) -> None:
 def _run[T](work: Callable[[Devices], Awaitable[T]], dsn: str | None, schema: str | None) -> T:
     async def run() -> T:
         async with App(settings=read_settings(dsn=dsn, schema=schema)) as program:
-            return await work(Devices(await program.database()))
+            return await work(Devices(await program._database()))
 
     return asyncio.run(run())

@@ -80,4 +80,4 @@ async def _database(settings: Settings) -> AsyncIterator[Database | None]:
         yield None
         return
     async with App(settings=settings) as app:
-        yield await app.database()
+        yield await app._database()

@@ -78,7 +78,7 @@ class DatabaseState(LoopState):
             await self.watch().wait()
             if self.problem is not None:
                 raise Problem(self.problem.status, str(self.problem))
-        return await self.app.database()
+        return await self.app._database()
 
     async def ask[T](self, query: Callable[[Database], Awaitable[T]]) -> T:
         """Runs a query on one of several databases, and raises a `Problem` with status 503 if it fails or is slow."""

@@ -97,7 +97,7 @@ class Broker:
         """Runs a coroutine function that uses this package's statements, and returns its result."""
 
         async def with_statements() -> T:
-            return await work(Statements(await self.app.database(), SQL))
+            return await work(Statements(await self.app._database(), SQL))
 
         return _through_outage(lambda: self.app._backend.wait_for(with_statements))
 

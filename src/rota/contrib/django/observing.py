@@ -7,7 +7,7 @@ from rota.settings.django_setting import django_settings_module
 
 def begin_if_worker() -> None:
     """Called when Django imports Rota's app, which precedes all models and `ready` methods."""
-    if sys.platform == "linux" and (sys.argv[1:3] == ["rota", "worker"] or sys.argv[1:2] == ["rota_worker"]):
+    if sys.platform == "linux" and sys.argv[1:3] == ["rota", "worker"]:
         begin(django_settings_module() or "django")
 
 

@@ -91,10 +91,10 @@ class DjangoApp(App):
         self.__dict__["settings"] = settings
 
     @functools.cached_property
-    def handlers(self) -> dict[str, Handler]:
+    def _handlers(self) -> dict[str, Handler]:
         """The handlers by kind, including those in the `tasks` modules of the installed apps."""
         load(self)
-        return super().handlers
+        return super()._handlers
 
     def worker(self, **options: Any) -> "Worker":
         """Creates a worker whose child processes set up Django. See `App.worker`."""
@@ -128,14 +128,14 @@ def manage_connections(handler: Callable[..., Any]) -> None:
 class _ImplicitApp(DjangoApp):
     """The app of a project that creates none, because it only uses Django's tasks."""
 
-    def taken(self) -> dict[str, Handler]:
-        if not self.handlers and WEBHOOK_QUEUE not in roles_of(self.settings):
+    def _taken(self) -> dict[str, Handler]:
+        if not self._handlers and WEBHOOK_QUEUE not in roles_of(self.settings):
             raise SettingsError(
                 "This Django project has no tasks for Rota. Define them in the tasks.py of an installed app, and set "
                 'TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend"}} in the Django settings. '
                 'For a rota.App of your own, set ROTA_APP, such as "shop.jobs:app".'
             )
-        return super().taken()
+        return super()._taken()
 
 
 @functools.cache

@@ -133,7 +133,7 @@ async def _prepare_children(app: App, folder: Path, tools: Tools, *, partner: st
     settings_file.write_bytes(msgspec.json.encode(settings))
     exec_file.write_text(media.exec_toml(tools, scratch=folder / "scratch"), encoding="utf-8")
 
-    devices = Devices(await app.database())
+    devices = Devices(await app._database())
     gateway = gateway_of(settings)
     code, (os_name, arch) = str(await devices.new_code(RUNNER_TENANT, DEVICE)), system()
     await pair(gateway, code, folder / DEVICE, name=DEVICE, os=os_name, arch=arch, tls=trusted(None))

@@ -57,7 +57,7 @@ async def run(file: Path | None, *, folder: Path, console: Console, ffmpeg: str 
         app = make_app(Settings(dsn=server.dsn), Editor(own, tools))
         await migrate.up(app.target)
         async with app:
-            store = await app.store()
+            store = await app._store()
             old = await store.page(JobFilter(kinds=(PIPELINE, PART), states=(State.QUEUED, State.LEASED)), limit=1000)
             await store.cancel([row.id for row in old], reason="Left by an earlier demo")
             job = await app.enqueue(PIPELINE, source)

@@ -76,7 +76,7 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console, ffmpeg: 
         app = make_app(settings, tools=tools)
         try:
             await migrate.up(app.target)
-            await _cancel_old_jobs(await app.store())
+            await _cancel_old_jobs(await app._store())
             started_at = lease_clock()
             planned = await _enqueue(app, sources, results)
             counted = f"{len(sources)} {'file' if len(sources) == 1 else 'files'}"
@@ -85,7 +85,7 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console, ffmpeg: 
             running = asyncio.create_task(tree.run())
             try:
                 workers, rows = await _watch(
-                    await app.store(), planned, tree=tree, running=running, console=console, kill=kill
+                    await app._store(), planned, tree=tree, running=running, console=console, kill=kill
                 )
             finally:
                 tree.stop()
@@ -140,7 +140,7 @@ async def _enqueue(app: App, sources: Sequence[Path], results: Path) -> dict[Job
         app.new(plan.kind, MediaJob(path_to_json(plan.source), str(results / plan.out) if plan.out else ""))
         for plan in planned
     ]
-    database = await app.database()
+    database = await app._database()
     async with database.acquire() as conn, conn.transaction():
         added = await app.enqueue_many(jobs, conn=conn)
     return {new.id: plan for new, plan in zip(added, planned, strict=True)}

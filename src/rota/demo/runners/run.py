@@ -75,7 +75,7 @@ class _Scenario:
 
     async def _run_steps(self, *, kill: bool) -> None:
         deployment = self._deployment
-        devices = Devices(await self._app.database())
+        devices = Devices(await self._app._database())
         credential = str(await devices.new_credential())
         code = str(await devices.new_code(ORG, "desk-1"))
         self._print("The gateway is listening, and serves a folder as the object store.")
@@ -124,7 +124,7 @@ class _Scenario:
         return job.id
 
     async def _row(self, job_id: JobId) -> JobRow:
-        (row,) = await (await self._app.store()).show(job_id)
+        (row,) = await (await self._app._store()).show(job_id)
         return row
 
     async def _wait_for_results(self, jobs: Sequence[JobId]) -> None:

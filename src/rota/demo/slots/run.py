@@ -122,7 +122,7 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console | None, f
         app = make_app(Settings(dsn=server.dsn))
         try:
             await migrate.up(app.target)
-            store = await app.store()
+            store = await app._store()
             old_jobs = await store.page(JobFilter(states=(State.QUEUED, State.LEASED)), limit=10_000)
             await store.cancel([row.id for row in old_jobs], reason="Left by an earlier demo")
             tree = ProcessTree(_commands(server.dsn, addresses, ports, demo_folder), grace_s=10, restart=False)

@@ -69,7 +69,7 @@ class _Scenario:
 
     async def run(self, *, kill: bool) -> int:
         async with self._app, self._processes.running():
-            database = await self._app.database()
+            database = await self._app._database()
             jobs, credential = RunnerStore(database), str(await Devices(database).new_credential())
             for name in RUNNERS:
                 self._processes.start(self._deployment.pool_runner(name, credential), restart=False)

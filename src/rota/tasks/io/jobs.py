@@ -42,7 +42,7 @@ class _App(Protocol):
     def _at_home(self, tenant: str | None) -> "_App": ...
     def _joined(self, conn: Any) -> Database | None: ...
     def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T: ...
-    async def database(self) -> Database: ...
+    async def _database(self) -> Database: ...
 
 
 class _MemoryBackend(Protocol):
@@ -176,7 +176,7 @@ class Jobs:
             async with joined.transaction():
                 yield DatabaseJobSource(joined)
         else:
-            yield DatabaseJobSource(await self._app._at_home(conditions.wanted.tenant or None).database())
+            yield DatabaseJobSource(await self._app._at_home(conditions.wanted.tenant or None)._database())
 
     def _result(self, job: JobRow) -> Any:
         return job.result and self._app._registry.decode_result(job.kind, noted(job.result, job._result_notes))

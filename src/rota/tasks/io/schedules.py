@@ -50,7 +50,7 @@ class _App(Protocol):
     @property
     def _hooks(self) -> Hooks: ...
     @property
-    def handlers(self) -> dict[str, Handler]: ...
+    def _handlers(self) -> dict[str, Handler]: ...
 
 
 class Schedules:
@@ -218,7 +218,7 @@ def _template(app: _App, target: object, payload: Any, tenant: str | None, optio
     """Builds the job that the runs copy, and runs the enqueue middleware around the block that stores it."""
     check_names(options, known=RunOptions, where="schedules.set()", error=EnqueueError)
     # This comes first, because it declares the tasks of a Django project.
-    handlers = app.handlers
+    handlers = app._handlers
     job = build_job(app._registry.resolve(target), payload, **options)
     if tenant is not None and job.tenant not in (None, tenant):
         raise EnqueueError(f"The schedule has tenant={tenant!r}, but its job has {job.tenant!r}. Give only one.")

@@ -71,12 +71,12 @@ class Webhooks:
         self._recorded: list[Event] | None = None
 
     def _on(self, database: Callable[[], Awaitable[Database]]) -> "Webhooks":
-        """Returns a client for one of several databases. `record_events` applies to both."""
+        """Returns a client for one of several databases. `_record_events` applies to both."""
         other = Webhooks(database, self._settings)
         other._recorder = self._recorder
         return other
 
-    def record_events(self, events: list[Event] | None) -> list[Event] | None:
+    def _record_events(self, events: list[Event] | None) -> list[Event] | None:
         """Makes `emit` append to a list instead of using the database, as `rota.testing.in_memory` does.
 
         Args:

@@ -179,23 +179,9 @@ class Worker:
     `rota worker` runs workers for you. To run one inside your own program, create it with `App.worker()`, await
     `run()`, and call `stop()` for a graceful shutdown. `stop()` may be called before `run()`, and more than once.
 
-    Args:
-        handlers: The tasks to run, by name.
-        target: The database to connect to.
-        options: Intervals, timeouts and the pool size.
-        random: The source of jitter.
-        commands: Returns the exec client behind `ctx.exec`. Without it, tasks cannot use exec servers.
-        sessions: Returns the client behind `ctx.session`. Without it, tasks cannot use runners.
-        built_in: The webhook deliveries. Without it, the worker runs none.
-        journals: Deletes the journals of workspaces when their jobs have ended.
-
     Attributes:
         holder: The name under which this worker holds leases.
         ready: An `asyncio.Event` that is set once the worker has queried the database for work.
-        on_readiness_change: Called on the event loop when `unready` may have changed.
-        loop: The event loop that the worker runs on, or None before `run`.
-        ends: Counts the tries (attempts) that were stopped, killed, snoozed or yielded, by how they ended.
-        stops: Reports when runs that lost their lease really stopped. Its `overlap_seconds_total` must stay 0.
     """
 
     def __init__(  # noqa: PLR0915 - it only builds and connects the parts
@@ -210,6 +196,18 @@ class Worker:
         built_in: BuiltIn | None = None,
         journals: Journals | None = None,
     ) -> None:
+        """Only `App.worker` calls this.
+
+        Args:
+            handlers: The tasks to run, by name.
+            target: The database to connect to.
+            options: Intervals, timeouts and the pool size.
+            random: The source of jitter.
+            commands: Returns the exec client behind `ctx.exec`. Without it, tasks cannot use exec servers.
+            sessions: Returns the client behind `ctx.session`. Without it, tasks cannot use runners.
+            built_in: The webhook deliveries. Without it, the worker runs none.
+            journals: Deletes the journals of workspaces when their jobs have ended.
+        """
         host = socket.gethostname()
         self.holder: Holder = new_holder(host=host, pid=os.getpid())
         self._options = options = options or WorkerOptions()
@@ -259,7 +257,7 @@ class Worker:
             self._store, [handler.kind for handler in handlers.values()], holder=self.holder
         )
         self._log_writer = LogWriter(self._store, random=self._random)
-        self.stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
+        self._stops = OverlapReporter(self._store, holder=self.holder, overlapped=self._count_overlap)
         self._recorder = self._options.metering
         exec_health = ExecHealth(self._database, through=self._through_pool, in_background=self._in_background)
         unclaimed = partial(self._through_pool, self._unclaimed)
@@ -274,7 +272,7 @@ class Worker:
             recorder=self._recorder,
             commands=None if commands is None else lambda: ExecPositions(commands(), unclaimed, exec_health),
             sessions=None if sessions is None else lambda: self._job_sessions(sessions()),
-            lost=lambda lease, at: self.stops.add(lease, stopped_at=at),
+            lost=lambda lease, at: self._stops.add(lease, stopped_at=at),
             memory=MemorySampler(self._lock_file.record_memory),
             hooks=self._hooks.active,
             moves_suspects=options.ends_process,
@@ -288,14 +286,14 @@ class Worker:
         )
         self._disconnected = False
         self._exec_capacity: Callable[[], ExecCapacity] | None = None
-        self.loop: asyncio.AbstractEventLoop | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._state = Lifecycle.RUNNING
         # These two only wake the tasks that wait for a shutdown. `_begin_stop` sets them.
         self._stopping = asyncio.Event()
         self._force = asyncio.Event()
         self.ready = asyncio.Event()
-        self.on_readiness_change: Callable[[], None] = lambda: None
-        self._health = DatabaseHealth(lambda: self.on_readiness_change())  # noqa: PLW0108 - it is replaced later
+        self._on_readiness_change: Callable[[], None] = lambda: None
+        self._health = DatabaseHealth(lambda: self._on_readiness_change())  # noqa: PLW0108 - it is replaced later
         self._background = BackgroundTasks()
         self._retirement = Retirement(
             self._leases, begin=lambda: self._call_on_loop(lambda: self._background.start(self._retire()))
@@ -341,7 +339,7 @@ class Worker:
             completer=self._completer,
             exec_health=exec_health,
             leases=self._leases,
-            overlaps=self.stops,
+            overlaps=self._stops,
             recorder=self._recorder,
             reports=self._executor.reports,
         )
@@ -354,7 +352,7 @@ class Worker:
             log.warning("a worker inside an application's process is not recycled")
         self._claim_loop.conditions.on_expired = self._registration.jobs_expired
         self._completer.on_written = self._pending.confirm
-        self.ends: Counter[TryEnd] = self._pending.counts
+        self._ends: Counter[TryEnd] = self._pending.counts
         if consumer and isinstance(self._executor, ConsumerExecutor) and isinstance(self._policy, ByQueue):
             self._registration.started = lambda _: consumer.started()
             consumer.worker = WorkerHandle(
@@ -372,7 +370,7 @@ class Worker:
     def _job_sessions(self, sessions: Sessions) -> Sessions:
         return sessions if self._journals is None else self._journals.sessions(sessions, self._database)
 
-    def replay_steps(self) -> None:
+    def _replay_steps(self) -> None:
         """For tests: makes each task start again from its first line after every step. Call it before `run`."""
         self._executor.replay_steps()
 
@@ -386,7 +384,7 @@ class Worker:
             now: Skips the wait. A second call has the same effect.
         """
         self._begin_stop("force" if now else "stop")
-        self.on_readiness_change()
+        self._on_readiness_change()
 
     @property
     def recycled(self) -> bool:
@@ -501,7 +499,7 @@ class Worker:
         self._state = self._state.after(event)
         self._registration.set_draining(event != "resume")
         self._claim_loop.handle(IntakeChanged(open=self._state is Lifecycle.RUNNING))
-        self.on_readiness_change()
+        self._on_readiness_change()
 
     async def _before_exit(self) -> None:
         await self._write_last_records()
@@ -527,9 +525,9 @@ class Worker:
                 "The script starts a worker when a child process imports it. "
                 'Move that code under `if __name__ == "__main__":`.'
             )
-        self.loop = asyncio.get_running_loop()
+        self._loop = asyncio.get_running_loop()
         if self._options.ends_process:
-            self.loop.set_default_executor(DefaultExecutor())
+            self._loop.set_default_executor(DefaultExecutor())
 
         async def has_database() -> bool:
             return not wait_for_database or await self._health.wait(self._check_database, self._stopping)
@@ -633,7 +631,7 @@ class Worker:
             asyncio.create_task(self._supervised("schedules", schedules)),
             asyncio.create_task(failures.report(partial(self._store.report_housekeeping, self.holder))),
             asyncio.create_task(self._log_writer.run()),
-            asyncio.create_task(self.stops.run()),
+            asyncio.create_task(self._stops.run()),
         ]
         if self._target.listens:
             listener = Listener(
@@ -708,7 +706,7 @@ class Worker:
         with contextlib.suppress(RotaError, OSError):
             async with asyncio.timeout(self._phase_s(SHUTDOWN_WRITES_S, by_s=shutdown.WRITTEN_S)):
                 await self._log_writer.write()
-                await self.stops.send()
+                await self._stops.send()
                 await self._muting_loop.end()
                 await self._registration.leave()
 
@@ -725,17 +723,17 @@ class Worker:
         """The number of jobs that are running in this worker, by task."""
         return self._slots.running
 
-    def allow(self, kind: str, allowance: Callable[[], int]) -> None:
+    def _allow(self, kind: str, allowance: Callable[[], int]) -> None:
         """Adds a dynamic concurrency limit for a task, on top of its `limit`.
 
         Args:
             kind: The name of the task.
             allowance: Returns how many jobs of the task may run in this worker. It is called before each claim, so its
-                value may change at any time. Call `look_again` when it grows.
+                value may change at any time. Call `_look_again` when it grows.
         """
         self._slots.allowances[kind] = allowance
 
-    def stands(self, standing: Callable[[], ExecCapacity]) -> None:
+    def _report_capacity(self, standing: Callable[[], ExecCapacity]) -> None:
         """Sets the source of the exec-server capacity that this worker reports. `App.worker()` calls this.
 
         Args:
@@ -801,17 +799,17 @@ class Worker:
 
     async def _through_pool[T](self, query: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
         """Runs a query on the event loop that owns the pool, for a caller that may have a loop of its own."""
-        if self.loop is None or not self.loop.is_running() or self._disconnected:
+        if self._loop is None or not self._loop.is_running() or self._disconnected:
             raise DatabaseAway("The worker has stopped.")
-        if asyncio.get_running_loop() is self.loop:
+        if asyncio.get_running_loop() is self._loop:
             return await query(*args)
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(query(*args), self.loop))
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(query(*args), self._loop))
 
     def _in_background(self, work: Callable[[], Awaitable[None]]) -> None:
         """Starts a best-effort task on the worker's event loop, from any thread and without a job's variables."""
         Variables().run(self._call_on_loop, lambda: self._background.start(work()))
 
-    def look_again(self) -> None:
+    def _look_again(self) -> None:
         """Makes the worker check for due jobs immediately. Call it from the event loop's thread."""
         self._claim_loop.notify_due()
 
@@ -840,8 +838,8 @@ class Worker:
 
     def _call_on_loop(self, call: Callable[..., None], *args: object) -> None:
         with contextlib.suppress(RuntimeError):  # The loop has closed.
-            if self.loop is not None:
-                self.loop.call_soon_threadsafe(call, *args)
+            if self._loop is not None:
+                self._loop.call_soon_threadsafe(call, *args)
 
     def _on_cancelled(self, job_id: JobId) -> None:
         self._executor.record_cancel(job_id)

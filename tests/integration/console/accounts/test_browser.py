@@ -28,7 +28,7 @@ async def test_a_user_logs_in_creates_a_token_changes_the_password_and_logs_out(
     page = await site.page("/account", role=None)
     await expect(page.locator("main")).to_contain_text("rota accounts add NAME --role admin")
     await check_page(page, "first-account")
-    await Accounts(await site.app.database()).add("ops", password=PASSWORD, role="operator", payloads=True)
+    await Accounts(await site.app._database()).add("ops", password=PASSWORD, role="operator", payloads=True)
 
     await page.goto(site.url + "/account")
     await log_in(page, MARKUP, "wrong")

@@ -12,14 +12,14 @@ from tests.integration.console.sites import PASSWORD, PREFIX, Client, serving, t
 
 @pytest.fixture
 async def accounts(site):
-    store = Accounts(await site.app.database())
+    store = Accounts(await site.app._database())
     await store.add("ops", password=PASSWORD)
     return store
 
 
 async def with_token(site, account, **rights):
     client = await site.anonymous()
-    _, secret = await Tokens(await site.app.database()).create(account, "script", **rights)
+    _, secret = await Tokens(await site.app._database()).create(account, "script", **rights)
     client.headers["Authorization"] = f"Bearer {secret}"
     return client
 
@@ -82,7 +82,7 @@ async def test_a_copied_cookie_ends_with_a_logout_and_with_the_next_login(site, 
 
 async def test_a_link_invites_a_user_who_then_sets_a_password(site, accounts):
     await accounts.add("new")
-    link = await Sessions(await site.app.database()).link("new", site.url)
+    link = await Sessions(await site.app._database()).link("new", site.url)
     client, late = await site.anonymous(), await site.anonymous()
     assert "set-cookie" not in (await late.head(link)).headers
     assert (await client.get(link)).headers["location"] == PREFIX + "/"
@@ -194,7 +194,7 @@ async def test_with_the_hosts_authentication_only_the_audit_log_is_served(app):
 
 async def test_a_user_of_the_host_does_not_own_the_account_of_the_same_name(app):
     async with serving(app, authenticate=lambda request: User("ops", "operator", None), accounts=True) as site:
-        await Accounts(await app.database()).add("ops", role="admin")
+        await Accounts(await app._database()).add("ops", role="admin")
         await with_token(site, "ops")
         client = await site.anonymous()
         assert "no password or API tokens" in text_of(await client.get("/account"))

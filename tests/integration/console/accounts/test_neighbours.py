@@ -12,7 +12,7 @@ from tests.integration.console.sites import PASSWORD, serving, text_of
 
 @pytest.fixture
 async def browser(site):
-    await Accounts(await site.app.database()).add("ops", password=PASSWORD, role="admin")
+    await Accounts(await site.app._database()).add("ops", password=PASSWORD, role="admin")
     return await site.anonymous()
 
 
@@ -32,7 +32,7 @@ async def test_a_gateways_own_token_neither_replaces_the_session_nor_admits_othe
 async def test_two_installations_on_one_host_keep_their_own_sessions(browser, migrated_dsn):
     await up(Target(migrated_dsn, schema="other"))
     async with serving(rota.App(settings=Settings(dsn=migrated_dsn, schema="other"))) as other:
-        await Accounts(await other.app.database()).add("dev", password=PASSWORD)
+        await Accounts(await other.app._database()).add("dev", password=PASSWORD)
 
         async def names():
             return [(await browser.get(f"{url}/api/account")).json().get("name") for url in ("", other.url)]

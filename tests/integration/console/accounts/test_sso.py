@@ -93,7 +93,7 @@ async def app(migrated_dsn, provider, trust_email):
         "console_oidc_trust_email": trust_email,
     }
     program = rota.App(settings=Settings(dsn=migrated_dsn, console_oidc_issuer=provider.url + "/", **oidc))
-    await Accounts(await program.database()).add("ops@example.com", sso=True, role="admin", tenant="acme")
+    await Accounts(await program._database()).add("ops@example.com", sso=True, role="admin", tenant="acme")
     return program
 
 
@@ -172,7 +172,7 @@ async def test_a_callback_needs_the_state_and_the_nonce_of_its_browser_and_works
 async def test_a_faulty_provider_gives_a_message_and_passwords_keep_working(site, provider):
     from joserfc.jwk import RSAKey
 
-    await Accounts(await site.app.database()).add("local", password=PASSWORD)
+    await Accounts(await site.app._database()).add("local", password=PASSWORD)
     client = await site.anonymous()
     (key,) = (await client.get(provider.url + "/jwks")).json()["keys"]
     wrong_key = {**RSAKey.generate_key(2048).as_dict(private=False), "kid": key["kid"]}
@@ -206,7 +206,7 @@ async def test_the_client_secret_arrives_however_the_provider_reads_it(site, pro
 
 
 async def test_only_a_first_login_needs_the_user_info(site, provider):
-    await Accounts(await site.app.database()).add("known", sso=True, sso_subject="u4")
+    await Accounts(await site.app._database()).add("known", sso=True, sso_subject="u4")
     provider.replies = {"/userinfo": ("down", 503)}
     client = await site.anonymous()
     refused = await client.get((await visit_provider(client, sub="u5"))[1])

@@ -139,7 +139,7 @@ async def test_a_browser_uses_it_behind_nginx_with_the_documented_configuration(
         # A slash after the address makes nginx strip the prefix.
         servers = {free_port(): location.replace("8770", f"{port}{slash}") for slash in ("", "/")}
         async with app, chromium() as browser:
-            await Accounts(await app.database()).add("admin", password=PASSWORD, role="admin")
+            await Accounts(await app._database()).add("admin", password=PASSWORD, role="admin")
             with nginx(tmp_path, servers):
                 for url in (f"http://127.0.0.1:{front}/rota" for front in servers):
                     async with new_page(browser) as page:

@@ -7,14 +7,14 @@ HOLDER = Holder("web-1:7:aa")
 
 
 async def claim(app, kind, count=1):
-    jobs = await (await app.store()).claim([ClaimRequest(kind, count, 300.0, 1)], holder=HOLDER)
+    jobs = await (await app._store()).claim([ClaimRequest(kind, count, 300.0, 1)], holder=HOLDER)
     assert len(jobs) == count
     return jobs
 
 
 async def add(app, state="queued", *, count=1, kind=None, payload=None, error="Boom", result=None, **options):
     """Adds jobs in a state, or "scheduled" for queued jobs that are not due. The kind defaults to the state's name."""
-    kind, store = kind or state, await app.store()
+    kind, store = kind or state, await app._store()
     if state == "scheduled":
         options["delay_s"] = 3600
     ids = [job.id for job in await app.enqueue_many([app.new(kind, payload, **options)] * count)]
@@ -34,7 +34,7 @@ async def one(app, state="queued", **options):
 
 
 async def query(app, sql, *args):
-    return await (await app.database()).fetch(sql, *args)
+    return await (await app._database()).fetch(sql, *args)
 
 
 async def state_of(app, job_id):

@@ -17,7 +17,7 @@ STATES = ("scheduled", "queued", "leased", "done", "failed", "cancelled")
 
 
 async def results(app, action, *ids, actor=ROOT):
-    return await JobActions(await app.database()).apply(Action(action), ids, actor=actor)
+    return await JobActions(await app._database()).apply(Action(action), ids, actor=actor)
 
 
 async def outcomes(app, action, *ids, actor=ROOT):

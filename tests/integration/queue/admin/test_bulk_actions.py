@@ -24,12 +24,12 @@ ANY, FAILED = SearchFilter(), SearchFilter(states=(State.FAILED,))
 @pytest.fixture
 async def bulks(app, monkeypatch):
     monkeypatch.setattr(bulk_runner, "CHUNK_MAX", 10)
-    return BulkActions(await app.database())
+    return BulkActions(await app._database())
 
 
 @pytest.fixture
 async def runner(app, bulks):
-    return BulkRunner(await app.database())
+    return BulkRunner(await app._database())
 
 
 async def drain(runner):
@@ -61,7 +61,7 @@ async def test_jobs_that_are_enqueued_or_end_after_the_count_are_left_alone(app,
     (running,) = await claim(app, "slow")
     preview = await bulks.preview(Action.DELETE, FAILED, actor=ROOT)
     later = await one(app, "failed")
-    await (await app.store()).finish([Finish(running.lease, Outcome.FAILED, error="Late")])
+    await (await app._store()).finish([Finish(running.lease, Outcome.FAILED, error="Late")])
     await bulks.start(Action.DELETE, FAILED, actor=ROOT, as_of=preview.as_of)
     await drain(runner)
     assert [await state_of(app, job_id) for job_id in (counted, running.id, later)] == [None, "failed", "failed"]
@@ -88,7 +88,7 @@ async def test_a_job_that_fails_again_is_not_retried_twice(app, bulks, runner):
     started = await bulks.start(Action.RETRY, FAILED, actor=ROOT)
     await runner.step()
     again = [Finish(job.lease, Outcome.FAILED, error="Again") for job in await claim(app, "failed", 10)]
-    await (await app.store()).finish(again)
+    await (await app._store()).finish(again)
     await drain(runner)
     assert (await bulks.get(started.id, actor=ROOT)).outcomes == {"retried": 15}
     assert await states(app) == {"failed": 10, "queued": 5}
@@ -132,7 +132,7 @@ async def test_another_runner_continues_once_the_claim_has_lapsed(app, bulks, ru
     await add(app, count=25)
     started = await bulks.start(Action.DELETE, ANY, actor=ROOT)
     await runner.step()
-    other = BulkRunner(await app.database())
+    other = BulkRunner(await app._database())
     assert not await other.step()
     await query(app, "UPDATE rota.all_bulk_actions SET claimed_at = now() - interval '1 minute'")
     await drain(other)
@@ -144,7 +144,7 @@ async def test_racing_runners_count_each_job_once(app, bulks, monkeypatch):
     monkeypatch.setattr(bulk_runner, "CLAIM_S", -1.0)
     await add(app, "failed", count=100)
     started = await bulks.start(Action.RETRY, FAILED, actor=ROOT)
-    database = await app.database()
+    database = await app._database()
     await asyncio.gather(*(drain(BulkRunner(database)) for _ in range(3)))
     ended = await bulks.get(started.id, actor=ROOT)
     assert (ended.state, ended.outcomes) == ("done", {"retried": 100})

@@ -17,7 +17,7 @@ WEDNESDAY = datetime(2026, 1, 7, 12, 30, tzinfo=UTC)
 def schedule_of(line, **options):
     app = rota.App(settings=rota.Settings())
     app.cron(line, name="report", **options)(lambda: None)
-    return app.passes["report"].schedule
+    return app._passes["report"].schedule
 
 
 @pytest.mark.parametrize(

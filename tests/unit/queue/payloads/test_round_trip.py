@@ -34,7 +34,7 @@ def app_for(annotation):
 
 def received(annotation, value):
     app = app_for(annotation)
-    return app.handlers["work"].decode(payload_of(app.new("work", value)))
+    return app._handlers["work"].decode(payload_of(app.new("work", value)))
 
 
 def box(annotation):

@@ -53,7 +53,7 @@ def argument(annotation, value):
 
     app = rota.App(settings=rota.Settings())
     job = app.task(name="work")(work).new(value)
-    return app.handlers["work"].decode(payload_of(job))["value"]
+    return app._handlers["work"].decode(payload_of(job))["value"]
 
 
 def step(annotation, value):

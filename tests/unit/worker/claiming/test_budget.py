@@ -44,7 +44,7 @@ def test_a_misspelled_role_is_refused():
     app = rota.App(settings=Settings(role_concurrency={"vidoe": 2}))
     app.job("encode", queue="video")(lambda: None)
     with pytest.raises(rota.SettingsError, match=r"'vidoe'.*Its queues: all, default, video"):
-        app.taken()
+        app._taken()
 
 
 def test_the_error_for_an_unknown_queue_lists_the_known_ones():

@@ -158,7 +158,7 @@ async def test_only_a_failed_try_waits_and_a_shutdown_still_writes_it(monkeypatc
     monkeypatch.setattr(exec_health, "WAIT_S_MAX", LONG_S)
     monkeypatch.setattr(exec_health.ExecHealth, "failed", lambda *_: commit.wait())
     worker = Worker({"film": make_handler(film, kind=KindSettings("film"))}, target=Target("postgresql:///"))
-    worker.loop = asyncio.get_running_loop()
+    worker._loop = asyncio.get_running_loop()
     health, completer = worker._pending._exec_health, worker._completer
     fails, succeeds, fails_without_call = jobs = [claimed(number) for number in (1, 2, 3)]
     completing = asyncio.create_task(completer.run())

@@ -55,6 +55,6 @@ def _check_of(app: App) -> Check:
         if not schema_checked:
             await app.start()  # Opens a connection of its own, so it is not repeated.
             schema_checked = True
-        await (await app.database()).fetch("SELECT 1")
+        await (await app._database()).fetch("SELECT 1")
 
     return check

@@ -73,7 +73,7 @@ class Replica:
         """Keeps `status` current until it is cancelled, so that no request waits for a replica that is of no use."""
         while True:
             with contextlib.suppress(Exception):  # The requests report a failure of the primary.
-                await self._catch_up(await self._app.database(), self._app.settings.console_database_timeout_s)
+                await self._catch_up(await self._app._database(), self._app.settings.console_database_timeout_s)
             await asyncio.sleep(CHECK_S)
 
     async def stop(self) -> None:

@@ -151,7 +151,7 @@ def _queues(celery: Any, app: App, selected: Sequence[str], excluded: Sequence[s
     if app.settings.queue:
         names = [*app.settings.queue, *selected]
     elif ALL_ROLES in app.settings.role:
-        own = [handler.kind.queue for handler in app.handlers.values() if handler.function is not run_task]
+        own = [handler.kind.queue for handler in app._handlers.values() if handler.function is not run_task]
         names = [*selected, *chart.queues(celery, app.settings), *own, WEBHOOK_QUEUE]
     elif excluded:
         raise SettingsError("--exclude-queues cannot be combined with --role. Name the queues with -Q.")

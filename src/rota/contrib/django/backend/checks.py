@@ -35,7 +35,7 @@ def _about_project() -> Iterator[Any]:
         return
     try:
         app = project.project_app()
-        app.handlers  # noqa: B018 - validates them
+        app._handlers  # noqa: B018 - validates them
     except RotaError as error:
         yield Error(str(error), hint=error.traceback if isinstance(error, ProgramImportError) else None, id="rota.E004")
         return

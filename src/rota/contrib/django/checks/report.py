@@ -59,7 +59,7 @@ def _validate(app: Declarations) -> None:
     discovery.import_urlconf()
     # The settings may name Celery's tasks and queues, which only its worker adds to the app.
     if app._functions and "celery" not in sys.modules:
-        app.taken()
+        app._taken()
 
 
 def _setting_advice(app: Declarations) -> list[str]:

@@ -1,7 +1,7 @@
 """The backend of an `App`: the interface between the public API and the queue.
 
 `DatabaseBackend` uses the database named in the app's settings. Tests replace it with an in-memory queue through
-`App.use_queue` (see `rota.testing`), and the rest of the app cannot tell the difference. A backend contains no rules:
+`App._use_queue` (see `rota.testing`), and the rest of the app cannot tell the difference. A backend contains no rules:
 the jobs that it receives are already validated.
 """
 

@@ -84,7 +84,7 @@ class Router:
             return self.unnamed
         if name not in self._clients:
             settings = self._settings()
-            settings.check_databases()
+            settings._check_databases()
             client = self._new_client(check_name(name, settings.databases))
             # Threads that arrive here together must get the same client.
             self._clients.setdefault(name, client)

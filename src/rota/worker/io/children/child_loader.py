@@ -169,7 +169,7 @@ def _import_handler(target: HandlerPath, kind: str, app: int) -> Handler:
         found = importlib.import_module(target.module)
     if target.declared_in is not None:
         _load_module(target.declared_in)
-        handler: Handler = getattr(found, target.name).handlers[kind]
+        handler: Handler = getattr(found, target.name)._handlers[kind]
         return replace(handler, in_child=True)
     found = find_handler(found, target.name, kind=kind)
     payload_type = getattr(found, PAYLOAD_TYPE, Any)

@@ -93,7 +93,7 @@ class Workers(TransactionTestCase):
         self.assertEqual(asyncio.run(work()), 1)
 
     def test_started_by_manage_py(self):
-        self.start("manage.py", "rota_worker")
+        self.start("manage.py", "rota", "worker")
         Video.objects.create(path="a.mp4")
         self.assertEqual(app.sync.result(app.sync.enqueue(count), timeout_s=120), 1)
 

@@ -59,7 +59,7 @@ def _showing_refusals(handler: Callable[[Visit], Awaitable[Reply]]) -> PublicHan
 async def login_page(visit: Visit) -> Reply:
     """Shows the login form, or sends a user who is logged in on to their page."""
     next_path = visit.request.query_params.get("next")
-    if await authenticate(await visit.app.database(), visit.request):
+    if await authenticate(await visit.app._database(), visit.request):
         return Redirect(next_path)
     if bearer_token(visit.request):
         error = AccountError(
@@ -124,7 +124,7 @@ async def finish_sso(visit: Visit) -> Reply:
 async def log_out(visit: Visit) -> Reply:
     """Ends the session, in the database as well as in the browser."""
     await visit.form()
-    secret, user = await session_of(await visit.app.database(), visit.request)
+    secret, user = await session_of(await visit.app._database(), visit.request)
     if secret and user:
         await (await _logins(visit)).log_out(user, secret)
     response = redirect_response(visit, Redirect("/login", "You are logged out."))
@@ -135,7 +135,7 @@ async def log_out(visit: Visit) -> Reply:
 async def _login_page(
     visit: Visit, *, next_path: str | None = None, name: str = "", error: AccountError | None = None
 ) -> Page:
-    if not await Accounts(await visit.app.database()).exist():
+    if not await Accounts(await visit.app._database()).exist():
         values = {"command": first_account_command(), "error": error}
         return Page("accounts/first_account.html", values, status=error.status if error else 200)
     has_sso = visit.app.settings.console_oidc_issuer is not None
@@ -152,7 +152,7 @@ async def _enter(visit: Visit, secret: str, next_path: str | None) -> Response:
 
 async def _end_own_sessions(visit: Visit) -> list[str]:
     """Ends the browser's sessions with this installation, and returns the secrets of its others."""
-    sessions = Sessions(await visit.app.database())
+    sessions = Sessions(await visit.app._database())
     return [secret for secret in session_secrets(visit.request) if not await sessions.close(secret)]
 
 
@@ -165,7 +165,7 @@ def _keep_sessions(visit: Visit, response: Response, secrets: list[str]) -> None
 
 
 async def _logins(visit: Visit) -> Logins:
-    return Logins(await visit.app.database(), visit.app.settings, address=visit.address)
+    return Logins(await visit.app._database(), visit.app.settings, address=visit.address)
 
 
 def _provider(visit: Visit) -> Provider:

@@ -55,7 +55,7 @@ class BulkActionListParams(Params, frozen=True, kw_only=True):
 
 @section.background
 async def _run_bulk_actions(app: App) -> None:
-    await BulkRunner(await app.database()).run()
+    await BulkRunner(await app._database()).run()
 
 
 @section.operation("GET", "/bulk-actions/preview", role=Role.OPERATOR)

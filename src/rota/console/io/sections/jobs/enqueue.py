@@ -153,4 +153,4 @@ async def _original(call: Call, job_id: UUID, field: str) -> JobDetails:
 
 async def _pass_names(call: Call) -> set[str]:
     stored = await Store(call.database).passes()
-    return {*call.app.passes, *(row.name for row in stored if row.removed_at is None)}
+    return {*call.app._passes, *(row.name for row in stored if row.removed_at is None)}

@@ -18,7 +18,7 @@ from rota.worker.io.execution.wrappers import shape_of
 def payload_types(call: Call) -> dict[str, Any]:
     """Returns the payload type of each kind for which the console's app has a handler."""
     try:
-        return {kind: handler.kind.payload_type for kind, handler in call.app.handlers.items()}
+        return {kind: handler.kind.payload_type for kind, handler in call.app._handlers.items()}
     except SettingsError:
         # A console without the application's code may share the workers' settings, which limit kinds that it lacks.
         return {}

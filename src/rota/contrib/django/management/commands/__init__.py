@@ -1,1 +1,1 @@
-"""`rota_worker`, and versions of `flush` and `sqlflush` that include Rota's tables."""
+"""`rota`, and versions of `dumpdata`, `loaddata`, `flush` and `sqlflush` that include Rota's tables."""
