@@ -7,11 +7,11 @@ set -euo pipefail
 folder=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 
-# Rota has no code that needs more than 3.14, the newest Windows build that CI can install.
+# This is the newest Windows build that CI can install. translation.py adapts Rota to it.
 micromamba create --quiet --yes --prefix "$folder" --platform win-64 --override-channels --channel conda-forge python=3.14
 install=(uv pip install --quiet --python-platform windows --target "$folder/Lib/site-packages" --constraints constraints.txt)
 "${install[@]}" --python-version 3.14 --requirements pyproject.toml --extra celery --extra media \
-    pytest pytest-asyncio pytest-timeout django sqlalchemy 'psycopg[binary]'
+    pytest pytest-asyncio pytest-timeout django sqlalchemy typing-extensions 'psycopg[binary]'
 # Rota is installed for its entry points. The tests put the checkout's code before it.
 "${install[@]}" --python-version 3.15 --no-deps .
 

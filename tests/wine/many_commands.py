@@ -1,7 +1,7 @@
 """A program that runs many `rota` commands, because each start of Python under Wine takes seconds.
 
 Each line of its input has the arguments of one command, and each line of its output the status, stdout and stderr, as
-JSON. The streams of a command have the encoding that Windows gives a pipe.
+JSON. The streams of a command have the system's code page, as a pipe has when UTF-8 mode is off.
 """
 
 import io

@@ -260,9 +260,9 @@ def rota(*args, **streams):
 with rota("jobs", "add", "echo", stdin=subprocess.PIPE) as silent_pipe:
     print(silent_pipe.wait(100))
 with rota("jobs", "add", "echo", stdin=subprocess.PIPE) as unused_input:
-    print(unused_input.communicate(b"{}")[1].decode("cp1252").strip())
+    print(unused_input.communicate(b"{}")[1].decode().strip())
 with rota("jobs", "delete", "--task", "echo", stdin=subprocess.DEVNULL) as no_terminal:
-    print(no_terminal.communicate()[1].decode("cp1252").strip())
+    print(no_terminal.communicate()[1].decode().strip())
 """)
     silent_pipe, unused_input, no_terminal = out.splitlines()
     assert silent_pipe == "0" and "input" in unused_input and "add --yes" in no_terminal

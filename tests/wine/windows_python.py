@@ -12,8 +12,8 @@ from pathlib import Path
 import psutil
 
 from tests.integration.programs import WAIT_S, Done, Program, clean_environment
-from tests.pages import ROOT
 from tests.postgres_servers import unavailable
+from tests.wine.translation import write_translation
 
 ROTA = ("-P", "-m", "rota")
 # Wine starts its desktop with the first program that needs one. It would inherit that program's pipes and job object.
@@ -29,10 +29,11 @@ def windows_path(path: Path) -> str:
 
 @dataclass(frozen=True, slots=True)
 class WindowsPython:
-    """A Python, and a Wine prefix of its own. The methods take the arguments of `python.exe`."""
+    """A Python, a Wine prefix of its own and Rota's translated source. The methods take arguments of `python.exe`."""
 
     program: Path
     prefix: Path
+    source: Path
 
     def environment(self, more: Mapping[str, str] | None = None) -> dict[str, str]:
         own = {
@@ -41,8 +42,8 @@ class WindowsPython:
             "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe=",  # Wine would offer to download the first two.
             "LC_ALL": "C.UTF-8",
             "DISPLAY": "",
-            "PYTHONPATH": windows_path(ROOT / "src"),
-            "PYTHONPYCACHEPREFIX": windows_path(self.program.parent / "pycache"),
+            "PYTHONPATH": windows_path(self.source),
+            "PYTHONUTF8": "1",  # The default of Python 3.15.
         }
         environment = clean_environment(own | dict(more or {}))
         del environment["SSL_CERT_FILE"]
@@ -112,7 +113,8 @@ def windows_python(folder: Path) -> Iterator[WindowsPython]:
     installation = os.environ.get("ROTA_DEV_WINDOWS_PYTHON")
     if not installation or not shutil.which("wine"):
         unavailable("wine", "needs Wine, and ROTA_DEV_WINDOWS_PYTHON: see tests/wine/install.sh")
-    python = WindowsPython(Path(installation).absolute() / "python.exe", folder / "prefix")
+    python = WindowsPython(Path(installation).absolute() / "python.exe", folder / "prefix", folder / "src")
+    write_translation(python.source)
 
     def call(*argv: str, check: bool = True) -> None:
         quiet = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
