@@ -65,4 +65,4 @@ def test_at_most_once_false_repeats_it(site):
 def test_the_default_of_django_is_not_written_out(of_app, of_backend, own, strict):
     app = rota.App(defaults=of_app)
     app.job("pay", **combined(of_backend, own, of_app=of_app))(lambda: None)
-    assert is_strict(app.handlers["pay"].kind) is strict
+    assert is_strict(app._handlers["pay"].kind) is strict
