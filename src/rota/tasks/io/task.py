@@ -74,7 +74,7 @@ class Task[**P, R]:
         with suppress(Exception):
             self.__annotations__ = function.__annotations__
         self.name = name
-        self.function = function
+        self.function: Final = function  # A writable attribute would make the class invariant in R.
         self._app: _Queue = app
         self.__rota_options__: Mapping[str, Any] = {}
         call = task_handler(function, name=name)
