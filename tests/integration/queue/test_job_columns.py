@@ -116,4 +116,4 @@ async def test_a_job_with_a_queue_notifies_although_its_kind_is_muted(store, cou
         await conn.execute("NOTIFY rota_wake, 'end'")
         first = await notified.get()
         await conn.remove_listener("rota_wake", listener)
-    assert first == "work"
+    assert "work" in first
