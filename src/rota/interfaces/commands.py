@@ -154,33 +154,30 @@ class Completed:
 
 
 class Options(TypedDict, total=False):
-    """The keyword options of an exec call.
-
-    Attributes:
-        env: Environment variables. The service must declare each of them.
-        priority: Calls with a higher priority get a slot first. Defaults to the job's priority, or 0 outside a job.
-        tenant: The tenant that the work belongs to. Defaults to the job's tenant.
-        timeout_s: The command's time limit, in seconds. It cannot exceed the service's own limit.
-        wait_s: How long to wait for a slot, in seconds. Defaults to the `exec_wait_s` setting.
-        check: If `False`, a failed command does not raise; inspect the receipt instead.
-        output: If `False`, stdout is not streamed: `run.stdout` yields nothing, and the receipt holds the start of the
-            output.
-        inputs: The content of the service's input files, by name. Each is of a type that `stdin` accepts. A service's
-            only input file can also be passed as `stdin`.
-        outputs: The local paths for the service's output files, by name. They appear only if the command succeeds. A
-            service's only output file takes the place of stdout unless it is named here. The path for a folder or
-            pattern, such as `page-*.png`, is a folder of its own.
-    """
+    """The keyword options of an exec call."""
 
     env: Mapping[str, str]
+    """Environment variables. The service must declare each of them."""
     priority: int
+    """Calls with a higher priority get a slot first. Defaults to the job's priority, or 0 outside a job."""
     tenant: str | None
+    """The tenant that the work belongs to. Defaults to the job's tenant."""
     timeout_s: Duration | None
+    """The command's time limit, in seconds. It cannot exceed the service's own limit."""
     wait_s: Duration | None
+    """How long to wait for a slot, in seconds. Defaults to the `exec_wait_s` setting."""
     check: bool
+    """If `False`, a failed command does not raise; inspect the receipt instead."""
     output: bool
+    """If `False`, stdout is not streamed: `run.stdout` yields nothing, and the receipt holds the start of the
+    output."""
     inputs: Mapping[str, Stdin]
+    """The content of the service's input files, by name. Each is of a type that `stdin` accepts. A service's only input
+    file can also be passed as `stdin`."""
     outputs: Mapping[str, str | PathLike[str]]
+    """The local paths for the service's output files, by name. They appear only if the command succeeds. A service's
+    only output file takes the place of stdout unless it is named here. The path for a folder or pattern, such as
+    `page-*.png`, is a folder of its own."""
 
 
 def _noop() -> None:
