@@ -73,6 +73,26 @@ BEGIN
 END
 $function$;
 
+-- Classifies a failure of which only the error text is known, such as that of a runner's job.
+-- Quoted text, and words with a digit, an @ or a slash, are ignored.
+CREATE FUNCTION :"schema".classify_error(kind text, error text, OUT error_class text, OUT fingerprint text)
+    LANGUAGE plpgsql STABLE PARALLEL SAFE AS $function$
+DECLARE
+    cause text := '';
+BEGIN
+    IF error LIKE 'The lease ran out%' THEN
+        error_class := 'LeaseExpired';
+    ELSE
+        IF error LIKE '%:%)' THEN
+            error_class := substring(left(error, 200) FROM '^[A-Z][A-Za-z0-9_]*(?=: | \()');
+        END IF;
+        cause := regexp_replace(left(error, 1000), ' ''[^'']*''|"[^"]*"', ' #', 'g');
+        cause := left(regexp_replace(cause, '([ ,]*[!-~]*[0-9@/#][!-~]*)+', ' #', 'g'), 200);
+    END IF;
+    fingerprint := :"schema".fingerprint(kind, error_class, cause);
+END
+$function$;
+
 -- The two moments at which Rota raises an alert.
 CREATE FUNCTION :"schema".alert_job_failed(tenant text, kind text, data jsonb, at timestamptz) RETURNS void
     LANGUAGE plpgsql VOLATILE AS $function$

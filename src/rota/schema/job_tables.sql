@@ -237,7 +237,7 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 -- ## Ended jobs
 -- The columns mean the same as in open_jobs. Its own are finished_at, result, result_notes and runs_until, until which a
 -- cancelled job may still be running. ended_with_dependency says that Rota has cancelled it because a job in its `after`
--- did not succeed, and is null before release 0.7.0. Only such a job keeps expires_at and expires_s.
+-- did not succeed, and null means false. Only such a job keeps expires_at and expires_s.
 -- These triggers follow the table's rows:
 --   job_failed, celery_job_ended                                     Count and report a job that has not succeeded.
 --   rollup_insert, rollup_update, rollup_delete, rollup_truncate     Correct the statistics that have already been counted.

@@ -21,6 +21,7 @@ CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs F
 -- during the upgrade. The same goes for these parts of the tables:
 --   open_jobs.needs, ended_jobs.needs   Its check_claim reads the first, and its routines copy whole rows.
 --   open_jobs.set_aside_for             Likewise part of those rows. Django's fixtures can contain all three columns.
+--   servers.settings_digest             Its workers write it.
 --   gateways.lists_runners              Its gateways write it.
 --   the rows of bulk_actions            Its consoles add them. Move them to all_bulk_actions, and keep the empty table.
 
@@ -40,3 +41,25 @@ CREATE FUNCTION :"schema".store_schedule(given :"schema".schedules, payload json
 CREATE FUNCTION :"schema".continue_steps(of_job uuid, job_error text, due timestamptz)
     RETURNS void LANGUAGE plpgsql AS $$ BEGIN END $$;
 CREATE FUNCTION :"schema".reopen_last_joins(of_job uuid) RETURNS void LANGUAGE plpgsql AS $$ BEGIN END $$;
+
+-- Its statements for a manual retry call the next two, and its loaddata calls the second.
+-- The step of `of_job` whose StepFailed the error quotes. That message has the name as a Python literal, with each run
+-- of whitespace reduced to one space.
+CREATE FUNCTION :"schema".older_failed_step(of_job uuid, error text) RETURNS text LANGUAGE plpgsql STABLE AS $function$
+DECLARE
+    escapes constant text := $$(\\[nrt]|[\\\s'])+$$;
+    named   constant text := regexp_replace(substring(error, $$[Ss]tep ["'](.*?)["'] failed$$), escapes, ' ', 'g');
+BEGIN
+    RETURN (SELECT s.name FROM :"schema".steps AS s
+            WHERE named IS NOT NULL AND s.job_id = of_job AND regexp_replace(s.name, escapes, ' ', 'g') = named
+            ORDER BY s.state = 'failed' DESC, s.number LIMIT 1);
+END
+$function$;
+
+-- Why a run or a try ended with this error: an EndReason, or `dependency` for a job that Rota has cancelled.
+CREATE FUNCTION :"schema".older_end_reason(error text) RETURNS text LANGUAGE sql IMMUTABLE AS $function$
+    SELECT CASE WHEN error LIKE 'No runner%took this%' THEN 'no_runner'
+                WHEN starts_with(error, 'It was to run after ') THEN 'dependency'
+                WHEN error ~ $$^Step ["']$$ THEN 'step_failed'
+                ELSE 'other' END
+$function$;

@@ -46,10 +46,7 @@ BEGIN
     FOR job IN
         WITH idle AS MATERIALIZED (:idle_runners(now()))
         SELECT o.* FROM :"schema".session_callers AS j CROSS JOIN LATERAL (
-            -- An older release has not stored whether the program chose the delay.
-            SELECT o.id, o.lease_epoch, o.run_after,
-                   o.run_after - j.unserved_at BETWEEN interval '55 seconds' AND interval '65 seconds' AS has_usual_delay
-            FROM :"schema".open_jobs AS o
+            SELECT o.id, o.lease_epoch, o.run_after FROM :"schema".open_jobs AS o
             WHERE o.id = j.caller_id AND :unindexed(o.state) = 'queued' AND o.run_after > now()
               AND EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, now()))
             FOR UPDATE SKIP LOCKED
@@ -58,13 +55,11 @@ BEGIN
     LOOP
         UPDATE :"schema".steps SET due_at = now() WHERE job_id = job.id AND name IN (
             SELECT s.name FROM :"schema".steps AS s
-            WHERE s.job_id = job.id AND s.state = 'waiting' AND s.due_at = job.run_after
-              AND coalesce(s.end_reason, CASE WHEN job.has_usual_delay THEN :"schema".older_end_reason(s.error) END) = 'no_runner'
+            WHERE s.job_id = job.id AND s.state = 'waiting' AND s.due_at = job.run_after AND s.end_reason = 'no_runner'
             FOR NO KEY UPDATE SKIP LOCKED);
         IF FOUND OR EXISTS (
             SELECT FROM :"schema".tries AS t
-            WHERE t.job_id = job.id AND t.epoch = job.lease_epoch AND t.ended = 'given_back'
-              AND coalesce(t.end_reason, CASE WHEN job.has_usual_delay THEN :"schema".older_end_reason(t.error) END) = 'no_runner')
+            WHERE t.job_id = job.id AND t.epoch = job.lease_epoch AND t.ended = 'given_back' AND t.end_reason = 'no_runner')
         THEN
             UPDATE :"schema".open_jobs SET run_after = now() WHERE id = job.id;
         END IF;

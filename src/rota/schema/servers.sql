@@ -9,7 +9,7 @@ CREATE UNLOGGED TABLE :"schema".servers (
     pid                   integer     NOT NULL,
     version               text        NOT NULL,
     role                  text        NOT NULL,
-    settings_digest       text        NOT NULL,
+    settings_digest       text,  -- unused: see previous_release.sql
     kinds                 jsonb       NOT NULL,  -- the kinds that it takes, each with its limit: {"thumbnail": 4}
     running               jsonb       NOT NULL,  -- how many of each run now: {"thumbnail": 2}
     passes                jsonb       NOT NULL,  -- all passes of its program's code: {"nightly": {"schedule": …}}

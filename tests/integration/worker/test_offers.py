@@ -45,7 +45,7 @@ async def test_a_notification_names_workers_of_the_queue_that_have_a_free_slot(s
     assert await offered(sleepy.store.relay("idle", kinds=["kind"])) == [["busy", "other"], []]
     for number in range(70):
         await subscribe(sleepy, f"{number:0120}", "c")
-    assert await offered(add("c", 70)) == "kind"
+    assert await offered(sleepy.conn.execute("SELECT rota.offer_jobs('kind', 'c', 70, now())")) == "kind"
 
 
 async def test_only_an_idle_worker_that_could_start_the_next_job_prevents_prefetching(sleepy):

@@ -199,10 +199,6 @@
         THEN jsonb_build_object('dedupe_key', NULL, 'dedupe_scope', NULL)
         ELSE '{}' END)
 
--- Whether Rota has cancelled the ended job e, because a job in its `after` did not succeed.
-:ended_with_dependency =
-    coalesce(e.ended_with_dependency, :"schema".older_end_reason(e.last_error) = 'dependency')
-
 -- Whether the ended job with this id has no such duplicate.
 :may_retry(id) =
     NOT EXISTS (SELECT FROM :"schema".ended_jobs AS e CROSS JOIN LATERAL (:unique_key_holder) AS holder

@@ -1,6 +1,5 @@
 -- Only the last release runs beside this one.
 -- oldest program: 97
--- routines: 5a63ba84b7
 
 -- Prices the runner jobs that were stored without a price, at the default rates that have applied to them.
 WITH requested AS (
