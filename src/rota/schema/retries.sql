@@ -60,7 +60,6 @@ BEGIN
         SELECT job.id FROM (SELECT * FROM jsonb_to_recordset(plans) AS p(id uuid, state text, epoch bigint) ORDER BY p.id) AS p
         CROSS JOIN LATERAL (SELECT e.id FROM :"schema".ended_jobs AS e
                             WHERE e.id = p.id AND :unindexed(e.state) = p.state AND e.lease_epoch = p.epoch FOR UPDATE) AS job);
-    PERFORM set_config('rota.retry_is_planned', 'on', true);
     WITH again AS (
         INSERT INTO :"schema".open_jobs (run_after, tries, last_error, progress, progress_step, :carried_columns)
         SELECT greatest(clock, runs_until), 0, last_error, progress, progress_step, :carried_columns
@@ -72,7 +71,6 @@ BEGIN
         DELETE FROM :"schema".ended_jobs AS e USING again WHERE e.id BETWEEN again.id AND again.id
     )
     SELECT array_agg(again.id) INTO retried FROM again;
-    PERFORM set_config('rota.retry_is_planned', '', true);
 
     FOR planned IN
         SELECT * FROM jsonb_to_recordset(plans) AS p(id uuid, state text, epoch bigint, steps jsonb, clears_progress boolean,
