@@ -240,7 +240,6 @@ class NewJob(Struct, frozen=True, gc=False):
     after: tuple[JobId, ...] = ()
     runs_after_failure: bool = False
     conditions: Conditions | None = None
-    _needs: str | None = None  # Unused. It keeps the positions of the released arguments.
     # The columns tenant_from, execution_id, baggage and payload_notes, which schema/job_tables.sql describes.
     _tenant_from: JobId | None = None
     _execution_id: str | None = None
@@ -699,10 +698,3 @@ class Answer(Struct, frozen=True, gc=False):
     result: str | None
     error: str | None
     kind: str = ""
-
-
-class FailedJob(Struct, frozen=True, gc=False):
-    """A failed job that can be retried. `keyed` means that another job may hold its key by now."""
-
-    id: JobId
-    keyed: bool

@@ -45,14 +45,6 @@ def not_a_function(name: Any, function: Any) -> StepError:
     )
 
 
-def unknown_option(name: Any, option: str) -> StepError:
-    """Returns the error for a keyword argument that `ctx.step` does not have."""
-    return StepError(
-        f"Step {checked_name(name)!r} has no option {option!r}: the options are max_tries, retry, timeout_s, conn, "
-        f"type and raises. To pass it to the step's function, use functools.partial(function, {option}=…)."
-    )
-
-
 def check_retries(name: str, max_tries: Any, retry: Any) -> None:
     """Checks the options `max_tries` and `retry` of a step. Each may be None."""
     if max_tries is not None and not is_number(max_tries, 1, 1000, whole=True):

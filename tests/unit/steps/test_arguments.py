@@ -64,13 +64,6 @@ def test_a_coroutine_in_place_of_a_function_is_closed():
     assert inspect.getcoroutinestate(called) == inspect.CORO_CLOSED
 
 
-def test_an_unknown_option_may_be_meant_for_the_function():
-    assert str(arguments.unknown_option("pay", "cents")) == (
-        "Step 'pay' has no option 'cents': the options are max_tries, retry, timeout_s, conn, type and raises. "
-        "To pass it to the step's function, use functools.partial(function, cents=…)."
-    )
-
-
 @pytest.mark.parametrize(("max_tries", "retry"), [(None, None), (1, rota.Fixed()), (1000, None)])
 def test_valid_retry_options_pass(max_tries, retry):
     arguments.check_retries("pay", max_tries, retry)
