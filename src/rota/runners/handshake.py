@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 
 from rota.runners import timestamps
 from rota.runners.codes import CloseCode
-from rota.runners.messages import DeviceAuth, Hello
+from rota.runners.messages import Capabilities, DeviceAuth, Hello
 
 CLOCK_WINDOW_S: Final = 120.0
 NONCE_BYTES_MIN: Final = 16
@@ -27,6 +27,12 @@ NONCE_BYTES_MAX: Final = 128
 SIGNATURE_BYTES: Final = 64
 SUPPORTED_MINORS: Final = {1: 0}
 """The highest supported minor version of each major version."""
+OLDEST_RUNNER: Final = "0.4.0"
+"""The default of `gateway_min_agent`: the oldest release of Rota's runner for which no code has a special case.
+
+It does not rise with each release, because customers update their runners rarely.
+"""
+_OUTDATED_RUNNERS: Final = ("0.1.0", "0.2.0", "0.3.0")
 
 _VERSION: Final = re.compile(r"(\d{1,4})\.(\d{1,6})", re.ASCII)
 _NUMBERS: Final = re.compile(r"\d{1,9}", re.ASCII)
@@ -74,6 +80,20 @@ def is_older(version: str, minimum: str) -> bool:
     ours, theirs = ([int(number) for number in _NUMBERS.findall(text)] for text in (version, minimum))
     width = max(len(ours), len(theirs))
     return not ours or [*ours, *[0] * (width - len(ours))] < [*theirs, *[0] * (width - len(theirs))]
+
+
+def minimum_version(capabilities: Capabilities, configured: str | None) -> str | None:
+    """Returns the `minAgentVersion` for a runner, given the setting `gateway_min_agent`.
+
+    The default applies only to Rota's own runners, because others have their own version numbers. A hello does not
+    name its program, so Rota's is recognised by the number of a release together with an extension of the protocol.
+    """
+    if configured is not None:
+        return configured
+    has_extensions = bool(capabilities.isolation) or capabilities.templates is not None
+    if has_extensions and capabilities.agent_version in _OUTDATED_RUNNERS:
+        return OLDEST_RUNNER
+    return None
 
 
 def check_hello(hello: Hello) -> Refusal | None:
@@ -202,14 +222,13 @@ def credential_digest(credential: str) -> bytes:
 
 def encoded(data: bytes) -> str:
     """Encodes bytes as base64url without padding."""
-    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+    return base64.urlsafe_b64encode(data, padded=False).decode()
 
 
 def _decoded(text: str) -> bytes | None:
     if not _BASE64URL.fullmatch(text):
         return None
-    bare = text.rstrip("=")
     try:
-        return base64.urlsafe_b64decode(bare + "=" * (-len(bare) % 4))
+        return base64.urlsafe_b64decode(text.rstrip("="))
     except binascii.Error, ValueError:
         return None

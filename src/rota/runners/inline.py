@@ -57,7 +57,7 @@ def decoded_file(text: str, encoding: str) -> bytes:
     try:
         if encoding == "utf8":
             return text.encode()
-        return base64.b64decode(text.replace("\r", "").replace("\n", ""), validate=True)
+        return base64.b64decode(text, ignorechars=b"\r\n")
     except ValueError:
         wanted = "Unicode" if encoding == "utf8" else "base64 with padding, in the alphabet with + and /"
         raise OpFailure(OpCode.INVALID_ARGS, f"The content is not valid {wanted}.") from None

@@ -169,7 +169,7 @@ def is_refusal(response: OpResponse) -> bool:
 def build_of(capabilities: Capabilities) -> str:
     """Returns a text that is equal for runners that accept the same input: their argv gate and ffmpeg are the same.
 
-    Windows refuses further names. The other systems are not named, because older gateways store this text too.
+    Windows refuses further names. The other systems accept the same input, so they are not named.
     """
     system = " on Windows" if capabilities.os == "windows" else ""
     return f"agent {capabilities.agent_version}, ffmpeg {capabilities.ffmpeg_version}{system}"

@@ -285,24 +285,24 @@ class HydrateResult(Part, frozen=True):
 class SaveChangesArgs(Part, frozen=True):
     """Arguments of `saveChanges`: upload an archive of what the preceding `exec` or `render` changed.
 
-    With `offset`, the runner uploads a part of the archive that starts there, and `max_bytes` limits only that part.
+    The runner uploads the part of the archive that starts at `offset`, and `max_bytes` limits only that part.
     """
 
     put_url: Url
     max_bytes: Count
+    offset: Count
     omit_output: bool = False
-    offset: Count | None = None
 
 
 class SaveChangesResult(Part, frozen=True):
     """The result of `saveChanges`: no archive if nothing changed. `omitted` is the render whose content it lacks.
 
-    With `total_bytes`, `archive` describes a part of an archive of that size.
+    `archive` describes the uploaded part, and `total_bytes` is the size of the whole.
     """
 
     archive: TransferResult | None = None
     omitted: Path | None = None
-    total_bytes: Count | None = None
+    total_bytes: Count = 0
 
 
 class ApplyChangesArgs(Part, frozen=True):

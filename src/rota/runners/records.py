@@ -222,7 +222,6 @@ class RunnerJob:
     gateway_instance: str | None
     session_id: UUID | None
     accepted_at: datetime | None
-    deadline_at: datetime | None
     cancel_reason: str | None
     failure_class: str | None
     failure_code: str | None

@@ -24,5 +24,5 @@ async def test_a_failure_of_ffprobe_names_its_cause_and_not_the_file(reason, tmp
         program.write_text(f"#!/bin/sh\n{SCRIPTS[reason]}\n")
         program.chmod(0o755)
     with pytest.raises(ToolFault, match=reason) as raised:
-        await probe(video, tools=Tools(ffmpeg=program, ffprobe=program, source="settings"))
+        await probe(video, tools=Tools(ffmpeg=program, ffprobe=program))
     assert "media file" not in str(raised.value)

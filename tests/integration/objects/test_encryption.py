@@ -71,23 +71,20 @@ async def test_a_put_and_a_copy_are_encrypted(s3_server, size):
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize(("release", "keys"), [(None, "*"), pytest.param("0.3.0", "films/*", marks=pytest.mark.soak)])
-async def test_a_runner_publishes_through_a_gateway(s3_server, migrated_dsn, tmp_path, release, keys):
-    """An older runner requests encryption in the query, which SeaweedFS ignores, so its policy exempts the upload."""
-    environ = {"PYTHONPATH": str(source_of(release))} if release else {}
-    async with strict_bucket(s3_server, keys) as (location, encryption_of), proxy_to(s3_server.settings) as proxy:
+async def test_a_runner_publishes_through_a_gateway(s3_server, migrated_dsn, tmp_path):
+    async with strict_bucket(s3_server, "*") as (location, encryption_of), proxy_to(s3_server.settings) as proxy:
         with fabric_of(migrated_dsn, tmp_path) as fabric:
             gateway = {name: getattr(fabric.settings, name) for name in ("dsn", "gateway_url", "gateway_token")}
             more = {"gateway_wait_s": 60, "objects_encryption": "AES256"}
             async with rota.App(settings=settings_of(proxy.settings.endpoint, location, **gateway, **more)) as app:
-                await fabric.pool_runner(Devices(await app._database()), **environ)
+                await fabric.pool_runner(Devices(await app._database()))
                 async with app.session("video.compile") as session:
                     await session.write("a.bin", b"content")
                     await session.publish("a.bin", to="films/a")
                     await session.channel.upload_all(["a.bin"])
                 assert (await app.objects.read("films/a"), await encryption_of("films/a")) == (b"content", "AES256")
     uploads = [one for one in proxy.requests if one.method == "PUT" and "X-Amz-Signature" in one.query]
-    assert [(one.query if release else one.headers)[HEADER] for one in uploads] == ["AES256"] * 2
+    assert [one.headers[HEADER] for one in uploads] == ["AES256"] * 2
 
 
 async def test_a_kms_key_is_named_in_every_write_and_in_no_read(tmp_path):

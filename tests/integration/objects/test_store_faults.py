@@ -42,7 +42,7 @@ class Delivery:
         self.cleanup = Cleanup(proxy.store)
 
     async def promote(self, *, visible_s=0.1, claimed=NEW):
-        unused = ToolRunner(Tools(ffmpeg=Path("/absent"), ffprobe=Path("/absent"), source="settings"), Sandbox("", ""))
+        unused = ToolRunner(Tools(ffmpeg=Path("/absent"), ffprobe=Path("/absent")), Sandbox("", ""))
         verifier = Verifier(self.proxy.store, unused, cleanup=self.cleanup, visible_s=visible_s)
         return await verifier.promote(
             self.staged, self.final, bytes_max=MIB, sha256_hint=hashlib.sha256(claimed).hexdigest()

@@ -44,8 +44,6 @@ async def test_the_rows_of_a_silent_gateway_do_not_count_and_are_restored_when_i
             assert await database.fetch("SELECT FROM rota.runner_connections") == []
             await replica._reap()
             await listed(replica, "takes_work", [(True,)])
-            replica.drain()
-            await listed(replica, "takes_work", [(False,)])
 
 
 @pytest.mark.ci

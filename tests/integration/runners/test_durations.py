@@ -39,7 +39,7 @@ JOINED = {"joined.ts": f"{SOUND} {PICTURE} {H264} -t 4 -f mpegts"}
 @pytest.fixture(scope="module", params=found_tools(), ids=lambda found: found.name)
 def installed(request):
     found = request.param
-    return Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe, source="settings"), detect_sandbox(found.ffprobe)
+    return Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe), detect_sandbox(found.ffprobe)
 
 
 @pytest.fixture

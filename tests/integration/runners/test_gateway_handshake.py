@@ -103,6 +103,19 @@ async def test_an_outdated_agent_learns_the_minimum_version_and_gets_no_jobs(mig
             assert (await runner.take())["jobId"] == job["jobId"]
 
 
+async def test_by_default_only_rotas_own_runners_have_a_minimum_version(migrated_dsn: str) -> None:
+    async with gateway(migrated_dsn) as replica, Engine(replica) as engine:
+        device, job = await pair(replica, engine), await engine.create()
+        rotas = {"agentVersion": "0.3.0", "isolation": ["seccomp"]}
+        async with connected(replica, device.auth(), capabilities=rotas) as runner:
+            assert runner.seen[0]["payload"]["minAgentVersion"] == "0.4.0"
+            _, listing = await engine.request("GET", "/runners")
+            assert [(one["available"], one["requiredVersion"]) for one in listing["runners"]] == [(False, "0.4.0")]
+        async with connected(replica, device.auth(), capabilities={"agentVersion": "0.3.0"}) as runner:
+            assert "minAgentVersion" not in runner.seen[0]["payload"]
+            assert (await runner.take())["jobId"] == job["jobId"]
+
+
 async def test_the_first_frame_must_be_a_valid_hello(replica: Replica) -> None:
     frames: tuple[str | bytes, ...] = (
         json.dumps({"v": 1, "type": "ready", "id": "1", "payload": {"freeSlots": 1}}),
@@ -199,13 +212,11 @@ async def test_hellos_over_the_rate_limit_get_increasing_retry_delays(migrated_d
             assert len(hints) == 3 and hints[0] >= 1 and hints == sorted(hints)
 
 
-async def test_a_stopping_gateway_sends_drain_and_closes_with_1001(migrated_dsn: str) -> None:
+async def test_a_stopping_gateway_closes_with_1001(migrated_dsn: str) -> None:
     async with gateway(migrated_dsn) as replica:
         async with Engine(replica) as engine:
             device = await pair(replica, engine)
         async with connected(replica, device.auth()) as runner:
-            replica.drain()
-            assert (await runner.receive("drain"))["payload"]["reason"]
             stopping = asyncio.create_task(replica.stop())
             assert (await runner.closed())[0] == 1001
             await stopping

@@ -1,5 +1,6 @@
 """A paired device rotates its key, and always has a key that the gateway accepts."""
 
+from rota.runners.agent.io.identity import _parse_key
 import asyncio
 import base64
 import os
@@ -54,7 +55,7 @@ async def rotate(replica: Replica, folder: Path, **options: Any) -> None:
 
 async def is_accepted(replica: Replica, identity: Identity) -> bool:
     async with dialled(replica) as runner:
-        await runner.hello(Device(identity.device_id, identity.key).auth())
+        await runner.hello(Device(identity.device_id, _parse_key(identity.private_key)).auth())
         try:
             await runner.receive("welcome")
         except Exception:

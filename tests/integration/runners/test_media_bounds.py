@@ -64,7 +64,7 @@ class Harness:
 @contextlib.asynccontextmanager
 async def make_harness(found: Found, folder: Path, **options: Any) -> AsyncIterator[Harness]:
     sandbox = await asyncio.to_thread(detect_sandbox, found.ffmpeg, found.ffprobe)
-    tools = ToolRunner(Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe, source="settings"), sandbox, **options)
+    tools = ToolRunner(Tools(ffmpeg=found.ffmpeg, ffprobe=found.ffprobe), sandbox, **options)
     folder.mkdir(exist_ok=True)
     harness = Harness(folder, tools)
     try:
@@ -304,7 +304,7 @@ async def test_progress_never_decreases_and_stays_in_range(tmp_path: Path) -> No
     program.chmod(0o755)
     sandbox = await asyncio.to_thread(detect_sandbox, program)
     tools = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(sandbox.python, sandbox.launcher)
+        Tools(ffmpeg=program, ffprobe=program), Sandbox(sandbox.python, sandbox.launcher)
     )
     (tmp_path / "session").mkdir()
     harness = Harness(tmp_path / "session", tools)

@@ -258,7 +258,7 @@ async def test_large_stderr_output_never_blocks_ffmpeg(tmp_path: Path, harness: 
     harness.put("in.mp4", b"\0\0\0\x18ftypmp42")
     layers = detect_sandbox(program)
     runner = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program, source="settings"), Sandbox(layers.python, layers.launcher)
+        Tools(ffmpeg=program, ffprobe=program), Sandbox(layers.python, layers.launcher)
     )
     harness.tools = runner
     try:

@@ -48,7 +48,7 @@ class Harness:
 
     def __init__(self, folder: Path, settings: TransferSettings) -> None:
         self.folder = folder
-        nowhere = Tools(ffmpeg=Path("/absent"), ffprobe=Path("/absent"), source="settings")
+        nowhere = Tools(ffmpeg=Path("/absent"), ffprobe=Path("/absent"))
         self.transfers = Transfers(settings)
         limits = MediaLimits(output_bytes_max=64 * MIB, session_bytes_max=64 * MIB)
         self.session = MediaSession(folder, ToolRunner(nowhere, Sandbox("", "")), limits, self.transfers)

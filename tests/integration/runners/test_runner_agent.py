@@ -1,5 +1,6 @@
 """A complete runner in this process against a scripted gateway, over real sockets: its messages and its cleanup."""
 
+import base64
 import asyncio
 import contextlib
 import shutil
@@ -78,7 +79,7 @@ class RunnerUnderTest:
 
     def __init__(self, gateway: StandIn, folder: Path, quota: DiskQuota) -> None:
         identity = Identity("", f"device-{len(gateway.devices) + 1}", "org-1", "test", new_key()[0])
-        gateway.devices[identity.device_id] = identity.key.public_key().public_bytes_raw()
+        gateway.devices[identity.device_id] = base64.urlsafe_b64decode(identity.public_key)
         address = parse_gateway(f"ws://127.0.0.1:{gateway.port}")
         self.made = FakeMediaFactory()
         self.display = RecordingDisplay()

@@ -1,5 +1,6 @@
 """A runner's connection to its gateway, over real sockets: TLS, proxies, liveness, closing, and secrets in logs."""
 
+import base64
 import asyncio
 import contextlib
 import json
@@ -255,7 +256,7 @@ async def test_pairing_errors_give_the_reason_but_not_the_code(unused_tcp_port: 
             "org-1",
             address_of(gateway).shown,
         )
-        assert gateway.devices["device-1"] == identity.key.public_key().public_bytes_raw()
+        assert gateway.devices["device-1"] == base64.urlsafe_b64decode(identity.public_key)
         assert "Ask for a new one" in await pairing_error(address_of(gateway), "ABCD-EFGH-JKMN")
         elsewhere = parse_gateway(f"ws://127.0.0.1:{gateway.port}/elsewhere")
         assert "pairing" in await pairing_error(elsewhere, "ABCD-EFGH-ZZZZ")

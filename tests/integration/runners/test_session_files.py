@@ -1,4 +1,4 @@
-"""Writing, listing and uploading many files, in local mode and on real runners and gateways of each release."""
+"""Writing, listing and uploading many files, in local mode and on real runners."""
 
 import asyncio
 import contextlib
@@ -18,6 +18,7 @@ from rota.runners.client.io import batch_upload
 from rota.runners.client.io.channel import content_type_of
 from rota.runners.client.responses import OpAnswer
 from rota.runners.gateway.io.devices import Devices
+from rota.runners.handshake import OLDEST_RUNNER
 from tests.compat.deployment import source_of
 from tests.integration.objects.faulty_proxy import error, serving
 from tests.integration.objects.minimal_s3 import MinimalS3
@@ -31,15 +32,12 @@ MIB = 1 << 20
 
 
 @contextlib.asynccontextmanager
-async def app_on(dsn, folder, *, runner=None, gateway=None):
-    """Yields an app with a gateway and a pool runner. Each is of this checkout, unless a release is named."""
-
-    def environ(version):
-        return {} if version is None else {"PYTHONPATH": str(source_of(version))}
-
-    with fabric_of(dsn, folder, **environ(gateway)) as fabric:
+async def app_on(dsn, folder, *, runner=None):
+    """Yields an app with a gateway and a pool runner, which is of this checkout unless a release is named."""
+    environ = {} if runner is None else {"PYTHONPATH": str(source_of(runner))}
+    with fabric_of(dsn, folder, ROTA_GATEWAY_MIN_AGENT="0") as fabric:
         async with rota.App(settings=fabric.settings) as app:
-            await fabric.pool_runner(Devices(await app._database()), **environ(runner))
+            await fabric.pool_runner(Devices(await app._database()), **environ)
             yield app
 
 
@@ -66,32 +64,30 @@ async def check_uploads(channel, uploads, files):
 
 @pytest.mark.soak
 @pytest.mark.parametrize(
-    ("runner", "gateway", "expected"),
+    ("runner", "expected"),
     [
-        (None, None, ["staging", "publishFiles"]),
-        pytest.param(None, "0.4.0", ["staging", "publishFiles"], marks=pytest.mark.soak),
-        pytest.param("0.3.0", None, ["staging", "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak),
-        pytest.param(
-            "0.2.0", "0.4.0", ["staging", "publishFiles", *["staging", "publish"] * 3], marks=pytest.mark.soak
-        ),
+        (None, ["staging", "publishFiles"]),
+        (OLDEST_RUNNER, ["staging", "publishFiles"]),
+        # This release stands for a runner that has only the ops of the specification.
+        ("0.2.0", ["staging", "publishFiles", *["staging", "publish"] * 3]),
     ],
 )
-async def test_files_are_written_and_uploaded_with_the_runner_and_gateway_of_each_release(
-    migrated_dsn, tmp_path, monkeypatch, *, runner, gateway, expected
+async def test_files_are_written_and_uploaded_with_and_without_the_optional_ops(
+    migrated_dsn, tmp_path, monkeypatch, *, runner, expected
 ):
     files = {"hls/v0/0.ts": os.urandom(5 * MIB), "hls/a.m3u8": "#EXTM3U\n#é".encode(), "empty": b""}
     async with (
-        app_on(migrated_dsn, tmp_path, runner=runner, gateway=gateway) as app,
+        app_on(migrated_dsn, tmp_path, runner=runner) as app,
         app.session(COMPILE, prefix="projects/a") as session,
     ):
         for name, content in files.items():
             written = await session.write(name, content)
             assert (written.bytes, written.from_runner) == (len(content), True)
         assert await app.objects.list("runner-") == []
-        if runner is None:
+        if runner != "0.2.0":
             assert [entry.path for entry in await session.list("hls")] == ["hls/a.m3u8", "hls/v0", "hls/v0/0.ts"]
         else:
-            with pytest.raises(rota.OpFailed, match="Update the runner") as raised:
+            with pytest.raises(rota.OpFailed, match="lacks the optional op listFiles") as raised:
                 await session.list()
             assert (raised.value.retryable, raised.value.failure_class) == (True, "runner")
         with pytest.raises(rota.OpFailed, match="absent") as raised:

@@ -64,7 +64,7 @@ def write(path, content, mode=0o755):
 
 
 def as_tools(program):
-    return Tools(ffmpeg=program, ffprobe=program, source="settings")
+    return Tools(ffmpeg=program, ffprobe=program)
 
 
 def script(body):

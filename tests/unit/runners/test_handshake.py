@@ -3,7 +3,9 @@
 import base64
 
 import msgspec
+import msgspec
 import pytest
+from rota.runners import handshake
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from rota.runners import handshake, timestamps
@@ -176,3 +178,20 @@ def test_no_refusal_and_no_repr_shows_a_secret() -> None:
     assert handshake.credential_digest("very-secret") != handshake.credential_digest("very-secreT")
     assert handshake.credential_digest("very-secret") == handshake.credential_digest("very-secret\n")
     assert len(handshake.credential_digest("very-secret")) == 32
+
+
+@pytest.mark.parametrize(
+    ("version", "extensions", "configured", "minimum"),
+    [
+        ("0.3.0", {"isolation": ("seccomp",)}, None, "0.4.0"),
+        ("0.3.0", {"templates": ()}, None, "0.4.0"),
+        ("0.4.0", {"isolation": ("seccomp",)}, None, None),
+        ("0.1.0", {}, None, None),
+        ("0.2.7", {"isolation": ("seccomp",)}, None, None),
+        ("0.1.0", {}, "2.0", "2.0"),
+        ("0.3.0", {"isolation": ("seccomp",)}, "0", "0"),
+    ],
+)
+def test_the_default_minimum_spares_other_implementations(version, extensions, configured, minimum):
+    capabilities = msgspec.structs.replace(CAPABILITIES, agent_version=version, **extensions)
+    assert handshake.minimum_version(capabilities, configured) == minimum

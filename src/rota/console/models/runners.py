@@ -42,8 +42,8 @@ class RunnerCapabilities(Struct, frozen=True):
 class RunnerInfo(Struct, frozen=True):
     """A paired device, or a connected runner of the pool, which has no tenant.
 
-    `state` is `connected`, `draining`, `offline`, `disabled` or `revoked`. It is `paired` if the gateways could not be
-    asked. `connected_at` is when the device last connected.
+    `state` is `connected`, `draining`, `outdated` (too old to be given jobs), `offline`, `disabled` or `revoked`. It is
+    `paired` if the gateways could not be asked. `connected_at` is when the device last connected.
     """
 
     id: str
@@ -214,6 +214,8 @@ def _pool_info(runner: RunnerBody) -> RunnerInfo:
 
 
 def _connection_state(runner: RunnerBody) -> str:
+    if runner.required_version is not None:
+        return "outdated"
     return "draining" if runner.draining else "connected"
 
 

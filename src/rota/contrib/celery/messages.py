@@ -236,7 +236,8 @@ def _arguments(envelope: Envelope) -> dict[str, Any]:
 
 def _without_workflow(body: bytes) -> bytes:
     """Drops the third part of a task's body, which has all later tasks of a chain."""
-    # A worker of 0.6.0 reads the whole body, and expects no copy if it is too long or has an invalid character.
+    # A job has no copy if its whole body is too long or has an invalid character. Senders and workers must agree on
+    # that, because a worker takes a copy that it does not expect for a correction.
     if len(body) > READABLE_BYTES_MAX or b"\\u" in body:
         return body
     try:

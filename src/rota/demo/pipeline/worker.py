@@ -45,7 +45,7 @@ async def main(name: str, dsn: str, folder: str, ffmpeg: str, ffprobe: str, *dea
     """Runs jobs until SIGTERM."""
     settings = Settings(dsn=dsn, poll_s=0.5, stop_grace_s=1, log_format="text")
     log.setup(settings)
-    tools = Tools(ffmpeg=Path(ffmpeg), ffprobe=Path(ffprobe), source="settings")
+    tools = Tools(ffmpeg=Path(ffmpeg), ffprobe=Path(ffprobe))
     # The first command also starts the fork server. Run one now, so that this does not use up a job's short lease.
     await pick_video_encoder(tools)
     editor = Editor(Path(folder), tools, partial(observe, name, CallLog(Path(folder)), deadly))

@@ -19,7 +19,7 @@ async def main(dsn: str, ffmpeg: str, ffprobe: str) -> None:
     """Runs jobs until SIGTERM."""
     settings = Settings(dsn=dsn, poll_s=0.5, stop_grace_s=5, log_format="text")
     log.setup(settings)
-    tools = Tools(ffmpeg=Path(ffmpeg), ffprobe=Path(ffprobe), source="settings")
+    tools = Tools(ffmpeg=Path(ffmpeg), ffprobe=Path(ffprobe))
     # The first command also starts the fork server. Run one now, so that this does not use up a job's short lease.
     with contextlib.suppress(MediaError):  # The jobs that are affected report the error.
         await pick_video_encoder(tools)

@@ -21,7 +21,7 @@ _WITHOUT_DETAILS: Final = frozenset(
     {
         "running", "assigned", "overdue", "draining", "no_server", "no_gateway", "no_runner", "org_cap",
         "no_container", "bubblewrap_refused", "no_workspaces", "image_differs", "session_open", "session_waiting",
-        "workspace_waiting", "workspace_held", "workspace_rebuilt", "join", "after", "cycle", "step",
+        "workspace_waiting", "workspace_held", "workspace_rebuilt", "join", "after", "cycle", "step", "outdated",
     }
 )  # fmt: skip
 """The blockers whose words concern only the job and its tenant."""

@@ -29,8 +29,6 @@ from rota.runners.argv.tee import nested_format
 from rota.runners.argv.values import check_value
 from rota.runners.argv.windows_names import check_windows_names
 
-Tool = Literal["ffmpeg", "ffprobe"]
-
 _FRAME_MODES = {
     "0": "passthrough",
     "1": "cfr",

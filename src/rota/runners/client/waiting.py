@@ -24,6 +24,7 @@ class _Runner(msgspec.Struct, frozen=True, rename="camel"):
     fontset_version: str = ""
     max_output_bytes: float = math.inf
     labels: tuple[str, ...] = ()
+    required_version: str | None = None
 
 
 def why_no_runner(listing: object, request: SessionRequest, *, image: str | None) -> str | None:
@@ -44,6 +45,8 @@ def why_no_runner(listing: object, request: SessionRequest, *, image: str | None
 
 
 def _obstacle(runner: _Runner, request: SessionRequest, image: str | None) -> str:
+    if runner.required_version is not None:
+        return f"it must be updated to version {runner.required_version} or later"
     if request.job_type == JobType.REMOTION:
         if refusal := runner.workspace_refusal:
             return refusal

@@ -177,7 +177,7 @@ class RunnerBody(Body, frozen=True):
     """A runner that is connected to the responding replica.
 
     `jobTypes` lists the types that it can be given. `workspaceRefusal` says why they exclude workspace sessions, if the
-    runner offers them.
+    runner offers them. `requiredVersion` is the minimum version, if the runner is older and so gets no jobs.
     """
 
     runner_id: str
@@ -198,6 +198,7 @@ class RunnerBody(Body, frozen=True):
     container_mode: str | None = None
     templates: tuple[str, ...] | None = None
     labels: tuple[str, ...] = ()
+    required_version: str | None = None
 
 
 class Runners(Body, frozen=True):

@@ -96,6 +96,7 @@ def runner_bodies(
             container_mode=view.capabilities.container_mode,
             templates=view.capabilities.templates,
             labels=view.capabilities.labels,
+            required_version=view.required_version,
         )
         for view in views
         if wanted <= set(view.capabilities.job_types) and (org_id is None or view.identity.org_id in (None, org_id))

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 ARCHIVE_BYTES_MAX: Final = 256 * 1024 * 1024
 HEADER_BYTES_MAX: Final = 8 * 1024 * 1024
-"""The limits of an archive that is uploaded in one piece."""
+"""The limits of an archive in one piece, as `applyChanges` takes it and a journal stores it."""
 PARTED_ARCHIVE_BYTES_MAX: Final = 1024**4
 PARTED_HEADER_BYTES_MAX: Final = 128 * 1024 * 1024
-"""The limits of one that is uploaded in parts. The header has room for all paths that a runner can compare."""
+"""The limits of one that `saveChanges` uploads in parts. The header has room for all paths that a runner can compare."""
 PATH_BYTES_MAX: Final = 4096
 
 Kind = Literal["delete", "dir", "file", "symlink", "hardlink", "fifo", "attributes"]

@@ -19,7 +19,7 @@ class Command:
         sequence: The number of its first entry, which is its place in the journal's order.
         name: Its first words.
         entry: The entry whose blob lists its changes.
-        owner: None if release 0.3.0 has journalled it.
+        owner: None if its entry is an archive, which names no owner.
         unknown: Why its changes are unknown, if they are.
         unseen: See `Manifest`.
         superseded_by: See `Manifest`.

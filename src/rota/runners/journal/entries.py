@@ -51,7 +51,7 @@ class Entry(Struct, frozen=True, rename="camel", kw_only=True):
         content: The blob holds one file or a pack of files, to which a later manifest refers.
         manifest: The blob lists a command's changes.
         drops: These commands no longer count. The blob is empty.
-        command: The blob is the archive of this command's changes. Only release 0.3.0 writes this.
+        command: The blob is the archive of this command's changes. New entries use `manifest` instead.
         unknown: With `command`, why the changes are unknown. The blob is empty.
     """
 

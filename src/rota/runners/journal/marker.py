@@ -21,8 +21,8 @@ class Marker(Struct, frozen=True, rename="camel", kw_only=True):
         entries: How many entries the journal has at least. A listing cannot show that the last ones are missing.
         used_at: When the marker was written, in Unix time.
         ended: Whether the deletion of the journal has begun, so that what remains of it must not be restored.
-        restarted_at: The number of entries when a try of release 0.3.0 last started over. Unknown changes before that
-            are left out.
+        restarted_at: The number of entries when a try last started over, in a journal whose commands have no owners.
+            Unknown changes before that are left out.
     """
 
     writer: str

@@ -165,6 +165,19 @@ def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     if not eligible:
         yield Blocker("no_runner", f"No {runner_noun} is connected.", opens=start)
         return
+    outdated = outdated_runners(eligible)
+    current = [runner for runner in eligible if runner.required_version is None]
+    blockers = list(_capacity_blockers(job, facts, current, runner_noun, start)) if current else []
+    if outdated and (blockers or not current):
+        yield Blocker("outdated", f"A connected {runner_noun} is too old to be given jobs.", _truncated(outdated), "update the runner")
+    yield from blockers
+
+
+def _capacity_blockers(
+    job: RunnerJob, facts: RunnerFacts, eligible: Sequence[RunnerBody], runner_noun: str, start: str
+) -> Iterator[Blocker]:
+    """Yields why none of these runners takes the job at present. `start` is the command that connects another."""
+    needs = needs_of(job)
     missing = {
         runner.runner_id: lack
         for runner in eligible
@@ -181,7 +194,7 @@ def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
         working = [runner for runner in working if runner.runner_id not in facts.avoided]
     if not working:
         yield Blocker(
-            "draining", f"Every suitable {runner_noun} is draining, or is too old to be given jobs.", opens=start
+            "draining", f"Every suitable {runner_noun} is draining.", opens=start
         )
     elif not any(runner.free_slots for runner in working):
         yield Blocker(
@@ -290,6 +303,15 @@ def capabilities_of(runner: RunnerBody) -> Capabilities:
         templates=runner.templates,
         labels=runner.labels,
     )
+
+
+def outdated_runners(runners: Sequence[RunnerBody]) -> list[str]:
+    """Describes each runner that gets no jobs because of its version."""
+    return [
+        f"{runner.runner_id} has version {runner.agent_version} and needs {runner.required_version}"
+        for runner in runners
+        if runner.required_version is not None
+    ]
 
 
 def _truncated(lines: Sequence[str]) -> list[str]:

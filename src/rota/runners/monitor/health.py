@@ -11,7 +11,7 @@ from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
 from rota.runners.matching import is_eligible, needs_of, unmet_requirement
 from rota.runners.monitor.containers import BUBBLEWRAP_REFUSED, connected_support
-from rota.runners.monitor.explain import SHOWN_MAX, GatewayStatus, capabilities_of
+from rota.runners.monitor.explain import SHOWN_MAX, GatewayStatus, capabilities_of, outdated_runners
 from rota.runners.records import POOL, QueuedGroup
 
 
@@ -92,6 +92,10 @@ def _runners(health: RunnerHealth) -> Iterator[Check]:
     yield Check(
         "runners", level, f"{len(runners)} connected, {sum(runner.free_slots for runner in runners)} slots free"
     )
+    if outdated := outdated_runners(runners):
+        words = f"too old to be given jobs: {', '.join(outdated[:SHOWN_MAX])}"
+        yield Check("runners", Level.WARNING, words, "Update these runners. The minimum is ROTA_GATEWAY_MIN_AGENT.")
+    runners = [runner for runner in runners if runner.required_version is None]
     yield from _workspaces(runners, wanted=any(group.job_type == JobType.REMOTION for group in health.groups))
     if any(gateway.runners is None for gateway in health.gateways):
         return  # a gateway that did not respond may have the missing runner

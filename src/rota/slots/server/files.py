@@ -80,8 +80,7 @@ class Files:
         for name in outputs:
             if is_folder(name) and (as_stdout or not work.folders):
                 raise ArgumentsError(
-                    f"The output '{name}' has many files: name a folder for it in outputs or with --file-out. "
-                    "If you did, upgrade the client."
+                    f"The output '{name}' has many files: name a folder for it in outputs or with --file-out."
                 )
         folders = tuple({name.partition("/")[0] for name in self.outputs if "/" in name}) if self.outputs else ()
         return Routes(stdin, stdout, inputs, outputs, as_stdout, folders)

@@ -23,8 +23,8 @@ def device(name="mac", tenant="acme", **changes):
     return replace(Device(name, tenant, name, b"key", None, None, None, NOW, None, None), **changes)
 
 
-def runner(name="mac", tenant="acme", *, draining=False):
-    return RunnerBody(name, "desktop", tenant, "1.0", ("media",), 4, 2, 2, draining, True)
+def runner(name="mac", tenant="acme", *, draining=False, **more):
+    return RunnerBody(name, "desktop", tenant, "1.0", ("media",), 4, 2, 2, draining, True, **more)
 
 
 def gateway(*runners):
@@ -40,6 +40,7 @@ def listed(*devices, gateways=()):
     [
         ({}, [gateway(runner()), SILENT], "connected", 2),
         ({}, [gateway(runner(draining=True))], "draining", 2),
+        ({}, [gateway(runner(required_version="2"))], "outdated", 2),
         ({}, [gateway(runner("other"))], "offline", 0),
         ({}, [], "offline", 0),
         ({}, [gateway(), SILENT], "paired", 0),

@@ -25,6 +25,7 @@ FITS = {
         ({"templates": ["canvas:1"]}, "lacks the template vite"),
         ({"fontsetVersion": "0"}, "font set is older than 1"),
         ({"maxOutputBytes": 1}, "runner_output_mib"),
+        ({"requiredVersion": "0.4.0"}, "updated to version 0.4.0"),
         ({"draining": True}, "paused"),
         ({"jobTypes": []}, "does not offer"),
     ],

@@ -15,6 +15,7 @@ from tests.unit.runners.monitor.samples import (
     PODMAN,
     POOL_RUNNER,
     WORKSPACE,
+    changed,
     facts_with,
 )
 
@@ -37,6 +38,14 @@ def test_the_doctor_warns_of_jobs_without_a_suitable_runner() -> None:
     assert bad.about == "gateways" and "refused" in bad.words
     unasked = replace(healthy, asked=False, gateways=[GatewayStatus("g", "http://g1")])
     assert [check.level for check in examine_runners(unasked) if check.about == "runners"] == [Level.NOTE]
+
+
+def test_the_doctor_names_an_outdated_runner_and_does_not_count_it_as_suitable() -> None:
+    gateways = facts_with(changed(POOL_RUNNER, required_version="2")).gateways
+    checks = examine_runners(RunnerHealth(gateways=gateways, asked=True, waiting=12, groups=[GROUP]))
+    outdated, waiting = [check.words for check in checks if check.level is Level.WARNING]
+    assert "pool:vm-1 has version 1.0 and needs 2" in outdated
+    assert "no suitable runner" in waiting
 
 
 def test_the_doctor_reports_missing_gateways_overdue_leases_and_organisations() -> None:

@@ -132,7 +132,7 @@ class Bindings:
             self._store([binding], TEMPORARY_S if is_temporary else None)
         except DatabaseAway, SchemaError:
             raise
-        except DatabaseError as error:  # The grants of an earlier release still allow everything that it could do.
+        except DatabaseError as error:  # A role without the grant on the bindings may still send.
             log.warning("other programs cannot reach a queue by its exchange", queue=binding.queue, error=str(error))
             return False
         if is_temporary:

@@ -28,7 +28,7 @@ def of_device(load_identity: Callable[[], Identity], gateway: GatewayAddress) ->
 def sign(identity: Identity, gateway: GatewayAddress, wall: float, *, next_key: str | None = None) -> DeviceAuth:
     """Returns a device's signed credentials for one request. See `handshake.sign_hello`."""
     return sign_hello(
-        private_key=base64.urlsafe_b64decode(identity.private_key + "=="),
+        private_key=base64.urlsafe_b64decode(identity.private_key),
         device_id=identity.device_id,
         host=gateway.host,
         wall=wall,

@@ -43,11 +43,6 @@ class Identity(msgspec.Struct, frozen=True, rename="camel"):
         """The public key, in base64url."""
         return public_key_of(self.private_key)
 
-    @property
-    def key(self) -> Ed25519PrivateKey:
-        """The private key. Raises `ValueError` if the stored key is malformed."""
-        return _parse_key(self.private_key)
-
 
 class PendingPairing(msgspec.Struct, frozen=True, rename="camel"):
     """An unanswered pairing request: the hexadecimal SHA-256 of its code, and its key, which `repr` omits."""
@@ -155,8 +150,8 @@ def public_key_of(private_key: str) -> str:
 
 
 def _parse_key(text: str) -> Ed25519PrivateKey:
-    return Ed25519PrivateKey.from_private_bytes(base64.urlsafe_b64decode(text + "=="))
+    return Ed25519PrivateKey.from_private_bytes(base64.urlsafe_b64decode(text))
 
 
 def _base64url(raw: bytes) -> str:
-    return base64.urlsafe_b64encode(raw).rstrip(b"=").decode()
+    return base64.urlsafe_b64encode(raw, padded=False).decode()

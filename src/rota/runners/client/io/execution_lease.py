@@ -63,7 +63,7 @@ class ExecutionLeases:
                 with sync_bridge.running_loop() as loop:
                     self._renewing = asyncio.run_coroutine_threadsafe(self._renew(self._client.clone()), loop)
         elif job.credits is None and not self._warned:
-            # Release 0.1.0 and other implementations ignore the request's conditions.
+            # The request's conditions are extensions of the protocol, which other gateways ignore.
             self._warned = True
             log.warning("the gateway ignores exclusive sessions and credit limits", job_id=job.job_id)
         return job

@@ -21,12 +21,13 @@ async def list_files(channel: SessionChannel, path: str, depth: int | None) -> l
     except OpFailed as error:
         if error.code != OpCode.UNSUPPORTED_OP:
             raise
-        outdated = OpFailed(
-            "The runner cannot list the files of a media session. Update the runner to Rota 0.4.0 or later.",
+        # The protocol requires this op only for workspaces. Another runner may have it.
+        unsupported = OpFailed(
+            "The runner cannot list the files of a media session, because it lacks the optional op listFiles.",
             code=OpCode.UNSUPPORTED_OP,
             retryable=True,
         )
-        raise channel.classified(outdated) from None
+        raise channel.classified(unsupported) from None
     return entries_of(reply, from_runner=channel.from_runner)
 
 

@@ -136,9 +136,9 @@ class JournalledCommand:
 
     async def _copy_archive(self, first: _Part, output: Upload | None, rendered: Stored | None) -> list[Stored]:
         """Stores the content of the runner's archive, and returns its changes."""
-        writer, size = ContentWriter(self.state.journal), _archive_bytes(first[1])
-        if size > PARTED_ARCHIVE_BYTES_MAX:
-            raise self._invalid(f"it has {size:,} bytes")
+        writer, size = ContentWriter(self.state.journal), first[1].total_bytes
+        if not 0 < size <= PARTED_ARCHIVE_BYTES_MAX:
+            raise self._invalid(f"its totalBytes must be from 1 to {PARTED_ARCHIVE_BYTES_MAX:,}, but is {size:,}")
         async with aclosing(self._read_archive(first, output)) as chunks:
             reader = Reader(chunks)
             header = await reader.line(PARTED_HEADER_BYTES_MAX)
@@ -159,13 +159,13 @@ class JournalledCommand:
 
     async def _read_archive(self, first: _Part, output: Upload | None) -> AsyncGenerator[bytes]:
         """Yields the whole archive. The runner uploads each further part when the previous one has been read."""
-        size, offset = _archive_bytes(first[1]), 0
+        size, offset = first[1].total_bytes, 0
         while offset < size:
             n, saved = await self._save(offset, output) if offset else first
             try:
                 if (
                     saved.archive is None
-                    or _archive_bytes(saved) != size
+                    or saved.total_bytes != size
                     or not 0 < saved.archive.bytes <= size - offset
                 ):
                     raise self._invalid("its parts do not add up")
@@ -187,8 +187,3 @@ class JournalledCommand:
             return
         await self.state.record(self.name, self.owner, (), unknown=reason)
         log.warning("workspace cannot be rebuilt", command=self.name, reason=reason, runner_job_id=self.channel.job_id)
-
-
-def _archive_bytes(saved: ops.SaveChangesResult) -> int:
-    """Returns the size of the whole archive. A runner of release 0.3.0 uploads it in one piece."""
-    return saved.total_bytes or (0 if saved.archive is None else saved.archive.bytes)

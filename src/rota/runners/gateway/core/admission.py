@@ -38,7 +38,7 @@ class Rules:
 
     Attributes:
         instance: The replica's name, which appears in welcomes and session rows.
-        min_agent_version: Older runners get no jobs. None means no minimum.
+        min_agent_version: Older runners get no jobs. For None, see `handshake.minimum_version`.
         hellos_per_s: How many runners may connect per second. Runners that hold jobs have a separate limit of the same
             size.
         allow_bubblewrap: Whether runners whose container runtime is bubblewrap get workspace jobs.
@@ -109,8 +109,9 @@ class Admission:
         if old is not None:
             self._connections.close(old, CloseCode.SUPERSEDED, SUPERSEDED)
         self._connections.registry.of_runner[identity.runner_id] = conn
-        minimum = self._rules.min_agent_version
-        conn.outdated = minimum is not None and handshake.is_older(conn.capabilities.agent_version, minimum)
+        minimum = handshake.minimum_version(conn.capabilities, self._rules.min_agent_version)
+        if minimum is not None and handshake.is_older(conn.capabilities.agent_version, minimum):
+            conn.required_version = minimum
         held = _listed_leases(conn)
         if held:
             conn.phase = Phase.HOLDING
@@ -195,11 +196,11 @@ class Admission:
                 resumed=tuple(
                     messages.Held(job_id=live.job.lease.job_id, lease_epoch=live.job.lease.epoch) for live in resumed
                 ),
-                min_agent_version=self._rules.min_agent_version,
+                min_agent_version=conn.required_version or self._rules.min_agent_version,
                 workspace_refusal=conn.workspace_refusal,
             ),
         )
-        self._out.emit(events.Seen(conn.number, identity, conn.capabilities, workspace_refusal=conn.workspace_refusal))
+        self._out.emit(events.Seen(conn.number, identity, conn.capabilities, workspace_refusal=conn.workspace_refusal, required_version=conn.required_version))
         for lease in _listed_leases(conn):
             live = conn.jobs.get(lease.job_id)
             if live is None or live.job.lease != lease:

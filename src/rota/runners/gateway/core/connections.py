@@ -28,7 +28,7 @@ class Connections:
     """Manages a replica's connections and its draining state."""
 
     def __init__(self, out: Outbox, registry: Registry, timers: Timers[TimerKey]) -> None:
-        self.draining: events.Drain | None = None
+        self.draining: str | None = None
         self.registry = registry
         self._out = out
         self._timers = timers
@@ -82,24 +82,14 @@ class Connections:
         for conn in self.registry.checking.values():
             conn.barred.add(name)
 
-    def drain(self, event: events.Drain) -> None:
-        """Stops assigning jobs and notifies the runners."""
-        if self.draining is not None:
-            return
-        self.draining = event
-        self.registry.changed.update(self.registry.of_runner)
-        for conn in self.registry.connections.values():
-            if conn.phase is Phase.OPEN:
-                self.send_drain(conn)
-
     def send_drain(self, conn: RunnerConnection) -> None:
-        """Sends `drain` to one runner if this replica is draining."""
+        """Sends `drain` to a runner that has connected while this replica stops."""
         if self.draining is not None:
-            self._out.send(conn, messages.Drain(reason=self.draining.reason, deadline_sec=self.draining.deadline_s))
+            self._out.send(conn, messages.Drain(reason=self.draining))
 
     def stop(self, reason: str) -> None:
         """Closes all connections. Their jobs stay leased."""
-        self.draining = self.draining or events.Drain(reason)
+        self.draining = reason
         for conn in list(self.registry.connections.values()):
             if conn.phase is not Phase.CLOSING:
                 self.close_with_bye(conn, CloseCode.GOING_AWAY, reason)

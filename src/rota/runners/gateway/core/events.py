@@ -302,14 +302,6 @@ class OpRequestAbandoned:
 
 
 @dataclass(frozen=True, slots=True)
-class Drain:
-    """Replica: stop assigning jobs and notify the runners."""
-
-    reason: str
-    deadline_s: int | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class Stop:
     """Replica: close all connections with code 1001. Jobs stay leased, so that runners can resume them elsewhere."""
 
@@ -345,7 +337,6 @@ Event = (
     | RunnerReconnectedElsewhere
     | OpRequested
     | OpRequestAbandoned
-    | Drain
     | Stop
     | Tick
 )
@@ -404,6 +395,7 @@ class Seen:
     capabilities: Capabilities | None
     reason: str = ""
     workspace_refusal: str | None = None
+    required_version: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

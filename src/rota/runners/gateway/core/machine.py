@@ -83,7 +83,6 @@ class Gateway:
                 events.Forbidden: termination.forbidden,
                 events.OpRequested: self._op_requested,
                 events.OpRequestAbandoned: self._op_abandoned,
-                events.Drain: connections.drain,
                 events.Stop: self._stop,
                 events.Tick: self._tick,
             }
@@ -103,8 +102,8 @@ class Gateway:
         return self._jobs.by_id
 
     @property
-    def draining(self) -> events.Drain | None:
-        """The event that started the drain, or None if the replica is not draining."""
+    def draining(self) -> str | None:
+        """Why the replica is stopping, or None if it is not."""
         return self._connections.draining
 
     def handle(self, event: Event, now: float, wall: float) -> list[Command]:

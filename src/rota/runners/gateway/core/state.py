@@ -100,7 +100,8 @@ class RunnerConnection:
     slotless_heartbeats: int = 0
     """The number of consecutive heartbeats with neither a job nor a free slot."""
     draining: bool = False
-    outdated: bool = False
+    required_version: str | None = None
+    """The minimum version, if the runner is older and so gets no jobs."""
     welcomed_at: float = inf
     omissions_checked: bool = False
     """Whether the jobs that the hello did not resume have been ended."""
@@ -139,7 +140,7 @@ class RunnerConnection:
         return (
             self.phase is Phase.OPEN
             and not self.draining
-            and not self.outdated
+            and self.required_version is None
             and bool(usable_job_types(self.capabilities))
         )
 
@@ -172,6 +173,7 @@ class RunnerView:
     draining: bool
     available: bool
     workspace_refusal: str | None = None
+    required_version: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,6 +244,7 @@ class Registry:
                 draining=conn.draining,
                 available=conn.is_available,
                 workspace_refusal=conn.workspace_refusal,
+                required_version=conn.required_version,
             )
             for conn in self.connections.values()
             if conn.phase is Phase.OPEN and conn.identity is not None

@@ -94,7 +94,7 @@ class DeviceApi:
 def raw_key(text: str) -> bytes:
     """Decodes a base64url public key. Raises `Refused` if it is invalid."""
     try:
-        raw = base64.b64decode(text.replace("-", "+").replace("_", "/") + "=" * (-len(text) % 4), validate=True)
+        raw = base64.b64decode(text.rstrip("=").replace("-", "+").replace("_", "/"), validate=True, padded=False)
     except binascii.Error, ValueError:
         raw = b""
     if len(raw) != KEY_BYTES:

@@ -213,10 +213,6 @@ class Replica:
             # Do not guess which of this machine's addresses the others can reach: they send the internal token there.
             log.warning("other gateways cannot reach this one: set gateway_address", address=self._address)
 
-    def drain(self, deadline_s: float | None = None) -> None:
-        """Stops assigning jobs and notifies the runners. Running jobs continue."""
-        self.driver.post(events.Drain("the gateway ends", None if deadline_s is None else int(deadline_s)))
-
     async def stop(self) -> None:
         """Disconnects the runners, which keep their jobs and connect to another replica. Idempotent."""
         if self._server is None:

@@ -29,8 +29,6 @@ async def compact(
 
     `template` has the template's paths, if they are known. For the other arguments, see `needed`.
     """
-    if journal.commands and not any(entry.manifest or entry.drops for entry in journal.entries):
-        return  # release 0.3.0 has written this journal, and can still open it
     layers = await manifests.layers(journal.commands.values())
     need = await asyncio.to_thread(needed, journal.entries, layers, running, replayed_from=replayed_from)
     kept = need.changes

@@ -52,7 +52,7 @@ class Manifests:
         return changes
 
     async def _read_archive(self, entry: Entry) -> list[Stored]:
-        """Reads the header of an archive of release 0.3.0, which journals a rendered file as the preceding write."""
+        """Reads the header of a command that is stored as an archive. A rendered file is the preceding write."""
         async with aclosing(self._journal.read_blob(entry)) as chunks:
             reader = Reader(chunks)
             header = await reader.line(HEADER_BYTES_MAX)

@@ -1,5 +1,6 @@
 """Reads and deletes the objects of a journal, many at a time."""
 
+from itertools import batched
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
@@ -67,11 +68,11 @@ async def delete_journal(store: ObjectStore, keys: JournalKeys, marker: Marker) 
     if not marker.ended:
         await save_marker(store, keys, ended)
     found = await _objects_of(store, keys)
-    for at in range(0, len(found), DELETE_BATCH):
+    for batch in batched(found, DELETE_BATCH, strict=False):
         # An operator may have retried the job meanwhile.
         if await load_marker(store, keys) != ended:
             return
-        await for_each(found[at : at + DELETE_BATCH], store.delete)
+        await for_each(batch, store.delete)
     if await load_marker(store, keys) == ended:
         await store.delete(keys.marker)
 

@@ -28,11 +28,10 @@ _SUFFIX: str = sysconfig.get_config_var("EXE") or ""
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tools:
-    """The absolute paths of ffmpeg and ffprobe, and where they were found."""
+    """The absolute paths of ffmpeg and ffprobe."""
 
     ffmpeg: Path
     ffprobe: Path
-    source: Literal["settings", "PATH", "package"]
 
 
 def find_tools(ffmpeg: str | None = None, *, cache_dir: Path | None = None) -> Tools:
@@ -50,7 +49,7 @@ def find_tools(ffmpeg: str | None = None, *, cache_dir: Path | None = None) -> T
         return _tools_from_setting(ffmpeg)
     on_path = {name: shutil.which(name + _SUFFIX) for name in ("ffmpeg", "ffprobe")}
     if on_path["ffmpeg"] and on_path["ffprobe"]:
-        return Tools(ffmpeg=_absolute(on_path["ffmpeg"]), ffprobe=_absolute(on_path["ffprobe"]), source="PATH")
+        return Tools(ffmpeg=_absolute(on_path["ffmpeg"]), ffprobe=_absolute(on_path["ffprobe"]))
     packaged = _tools_from_package(cache_dir or Path("~/.cache/rota"))
     if packaged is not None:
         return packaged
@@ -115,7 +114,7 @@ def _tools_from_setting(setting: str) -> Tools:
             )
         if not os.access(tool, os.X_OK):
             raise MediaError(f"ROTA_FFMPEG is {setting!r}, but {tool} is not executable: run chmod +x on it.")
-    return Tools(ffmpeg=_absolute(ffmpeg), ffprobe=_absolute(ffprobe), source="settings")
+    return Tools(ffmpeg=_absolute(ffmpeg), ffprobe=_absolute(ffprobe))
 
 
 def _tools_from_package(cache_dir: Path) -> Tools | None:
@@ -128,8 +127,7 @@ def _tools_from_package(cache_dir: Path) -> Tools | None:
         if ffmpeg.is_file() and ffprobe.is_file():
             return Tools(
                 ffmpeg=_make_executable(ffmpeg, cache_dir),
-                ffprobe=_make_executable(ffprobe, cache_dir),
-                source="package",
+                ffprobe=_make_executable(ffprobe, cache_dir)
             )
     return None
 

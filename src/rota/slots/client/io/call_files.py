@@ -137,7 +137,7 @@ class CallFiles:
     ) -> None:
         for name, transfer in transfers.items():
             if name not in reported:
-                problem = "was ignored by the exec server. Upgrade the server, and declare the file in its service"
+                problem = "was ignored by the exec server, which does not support files"
             elif not transfer.matches(reported[name]) or (kind == "output" and name not in self._pending):
                 problem = (
                     f"is incomplete or damaged: it has {transfer.count:,} bytes here and {reported[name].bytes:,} on "

@@ -21,7 +21,7 @@ ATTRIBUTE: Final = "user.rota.owners"
 
 
 class _Note(Struct, frozen=True):
-    """`service` applies only to the manifest that has `digest`, because an older caller writes no note."""
+    """`service` applies only to the manifest that has `digest`, because a manifest may be rewritten without its note."""
 
     digest: str = ""
     service: str | None = None

@@ -221,7 +221,7 @@ def reporting(rig, archive, **more):
     def answer():
         rig.data[rig.sent("saveChanges")[-1]["putUrl"].removeprefix(URL)] = archive
         sent = {"bytes": len(archive), "sha256": hashlib.sha256(archive).hexdigest()}
-        return OpAnswer(True, {"archive": sent, **more})
+        return OpAnswer(True, {"archive": sent, "totalBytes": len(archive), **more})
 
     return answer
 
@@ -264,7 +264,7 @@ async def test_an_archive_cannot_write_through_a_link(rig):
     assert not (rig.folder / "x").exists()
 
 
-@pytest.mark.parametrize("total", [1, 10**6, 2**41])
+@pytest.mark.parametrize("total", [0, 1, 10**6, 2**41])
 async def test_parts_that_do_not_add_up_are_refused(rig, total):
     process, rig.command = rig.process(), shell("touch x")
     async with process.workspace() as ws:

@@ -292,23 +292,22 @@ async def test_a_compaction_may_stop_at_any_request(rig):
 
 
 def add_entry(rig, path, content, **fields):
-    """Appends an entry as release 0.3.0 does."""
+    """Appends an entry of a journal that stores its commands as archives."""
     n, blob = sum(key.endswith(".json") for key in rig.data), measure(content)
     rig.data[key := f"{PREFIX}{n:08d}.bin"] = content
     entry = {"sequence": n, "path": path, "kind": "write", "sha256": blob.sha256, "bytes": blob.bytes, "blobKey": key}
     rig.data[f"{PREFIX}{n:08d}.json"] = json.dumps({**entry, "recordedAt": "", **fields}).encode()
 
 
-async def test_a_journal_of_archives_is_restored_and_changed_only_by_a_new_command(rig):
+async def test_a_journal_of_archives_is_restored_and_continued(rig):
     old = [Change(b"ab", "delete"), Change(b"x", "file", 0o644, size=3), Change(b"y", "file", 0o644, size=1)]
     add_entry(rig, ".", header_of(old) + b"oldy", command="npm run build")
     add_entry(rig, "film", b"frames")
     new = [Change(b"film", "attributes", 0o644), Change(b"x", "file", 0o644, size=3)]
     add_entry(rig, ".", header_of(new) + b"new", command="render")
-    before, files = dict(rig.data), TEMPLATE | {"x": b"new", "y": b"y", "film": b"frames"}
+    files = TEMPLATE | {"x": b"new", "y": b"y", "film": b"frames"}
     del files["ab"]
     for builds in (False, True, False):
-        assert (rig.data.items() >= before.items()) == ("next" not in files)
         async with rig.process().workspace() as ws:
             assert rig.files() == files
             if builds:

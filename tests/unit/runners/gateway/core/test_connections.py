@@ -1,5 +1,6 @@
 """The timeouts, draining and closing of a gateway's connections."""
 
+from tests.unit.runners.gateway.core.harness import messages_of
 from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.connections import HELLO_S
@@ -35,13 +36,13 @@ def test_a_slow_authentication_does_not_count_as_a_missing_hello():
     assert gateway.wait(HELLO_S + 1) == []
 
 
-def test_a_drain_is_sent_once_to_each_runner_and_only_after_its_welcome():
+def test_a_runner_that_connects_to_a_stopping_gateway_is_drained_and_gets_no_jobs():
     gateway = Harness()
-    gateway.connect(1)
-    gateway.hello(2)
-    (send,) = gateway(events.Drain("deploy", 30))
-    assert (send.connection, send.frame.message) == (1, messages.Drain(reason="deploy", deadline_sec=30))
-    assert gateway(events.Drain("again", 5)) == []
+    gateway(events.Stop("deploy"))
+    gateway.hello()
+    _welcome, drain = messages_of(gateway(events.Verified(1, DESKTOP)))
+    assert drain == messages.Drain(reason="deploy")
+    assert of(events.Claim, gateway.receive(messages.Ready(free_slots=1))) == []
 
 
 def test_a_stop_closes_only_the_connections_that_are_not_closing_yet():

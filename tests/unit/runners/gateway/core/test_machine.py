@@ -57,8 +57,6 @@ def test_a_stopping_replica_closes_connections_and_keeps_the_leases() -> None:
     gateway.connect()
     gateway.run()
     gateway.request_op()
-    assert [m.reason for m in messages_of(gateway(events.Drain("deploy", 30)))] == ["deploy"]
-    assert of(events.Claim, gateway.receive(messages.Ready(free_slots=1))) == []
     commands = gateway(events.Stop("deploy"))
     assert closes(commands) == [1001]
     assert of(events.Expire, commands) == []

@@ -54,7 +54,7 @@ def connection(number=1, identity=POOL, *, slots=4, running=0, **fields):
         ({"slots": 1000, "reported_free": 1000}, 256),
         ({"phase": Phase.HOLDING}, 0),
         ({"draining": True}, 0),
-        ({"outdated": True}, 0),
+        ({"required_version": "2"}, 0),
     ],
 )
 def test_free_slots_are_the_reported_ones_within_the_runners_capacity(fields, free):

@@ -21,36 +21,34 @@ from rota.runners.failures import OpFailure
 from rota.runners.journal.changes import (
     ARCHIVE_BYTES_MAX,
     HEADER_BYTES_MAX,
-    PARTED_HEADER_BYTES_MAX,
     Change,
     read_header,
 )
 
 PART_BYTES: Final = 64 * 1024 * 1024
-"""The most that one `saveChanges` with an `offset` copies to the disk and uploads."""
+"""The most that one `saveChanges` copies to the disk and uploads."""
 
 
 async def save_changes(
     args: ops.SaveChangesArgs, changes: CommandChanges, files: WorkspaceFiles, transfers: Transfers, on_bytes: OnBytes
 ) -> ops.SaveChangesResult:
     """Uploads what the latest command changed. Raises `OpFailure`."""
-    omit, is_parted = changes.output if args.omit_output else None, args.offset is not None
-    header_bytes_max = PARTED_HEADER_BYTES_MAX if is_parted else HEADER_BYTES_MAX
-    size = await in_thread(partial(changes.archive_bytes, omit=omit, header_bytes_max=header_bytes_max))
+    omit = changes.output if args.omit_output else None
+    size = await in_thread(partial(changes.archive_bytes, omit=omit))
     if size == 0:
         return ops.SaveChangesResult()
     # Only sparse files can exceed the quota, and no runner could restore them.
-    bytes_max = files.quota.bytes_max if is_parted else min(args.max_bytes, ARCHIVE_BYTES_MAX)
+    bytes_max = files.quota.bytes_max
     if size > bytes_max:
         raise OpFailure(OpCode.OUTPUT_TOO_LARGE, f"The changes have {size:,} bytes, more than {bytes_max:,}.")
-    start = args.offset or 0
-    end = min(size, start + min(args.max_bytes, PART_BYTES)) if is_parted else size
+    start = args.offset
+    end = min(size, start + min(args.max_bytes, PART_BYTES))
     if end <= start:
         raise OpFailure(OpCode.INVALID_ARGS, f"The archive has {size:,} bytes, so offset and maxBytes select none.")
     with tempfile.TemporaryFile(dir=files.folder) as part:
         await in_thread(partial(changes.pack, part, start=start, end=end))
         sent = await transfers.put(args.put_url, part, size=end - start, content_type=CONTENT_TYPE, on_bytes=on_bytes)
-    return ops.SaveChangesResult(archive=sent, omitted=omit, total_bytes=size if is_parted else None)
+    return ops.SaveChangesResult(archive=sent, omitted=omit, total_bytes=size)
 
 
 async def apply_changes(

@@ -21,7 +21,7 @@ from rota.runners.agent.io.sessions.dispatch import Checkpoint
 from rota.runners.agent.io.sessions.files import failure_for, parent_of
 from rota.runners.codes import OpCode
 from rota.runners.failures import OpFailure
-from rota.runners.journal.changes import PATH_BYTES_MAX, Change, Kind, header_of
+from rota.runners.journal.changes import PARTED_HEADER_BYTES_MAX, PATH_BYTES_MAX, Change, Kind, header_of
 
 CACHES: Final = (b"node_modules/.cache/", b"node_modules/.vite/", b"node_modules/.vite-temp/")
 """Build tools fill these again, and they are often larger than all other files."""
@@ -87,7 +87,7 @@ class CommandChanges:
         except OpFailure:
             return True
 
-    def archive_bytes(self, checkpoint: Checkpoint, *, omit: str | None, header_bytes_max: int) -> int:
+    def archive_bytes(self, checkpoint: Checkpoint, *, omit: str | None) -> int:
         """Returns the size of the archive without the content of `omit`, which is 0 if nothing has changed.
 
         Raises:
@@ -98,7 +98,7 @@ class CommandChanges:
                 changes = sorted(self._changes(omit, checkpoint), key=lambda change: change.path)
             self._archive = _Archive(omit, header_of(changes) if changes else b"", changes)
         _, header, changes = self._archive
-        if len(header) > header_bytes_max:
+        if len(header) > PARTED_HEADER_BYTES_MAX:
             raise OpFailure(OpCode.OUTPUT_TOO_LARGE, f"The command changed too many paths ({len(changes):,}).")
         return len(header) + sum(change.size for change in changes)
 

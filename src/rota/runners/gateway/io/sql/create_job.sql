@@ -1,8 +1,8 @@
 -- Creates a runner job unless its idempotency key exists, and notifies the gateways. If the execution is a queue job,
 -- the epoch of its current try is recorded, and the reaper cancels the runner job when that try has ended. This
 -- includes a try that ended while the request was in flight.
--- The font-set key of a job that requires labels starts with a number that no runner's key reaches. This hides the job
--- from the claims of release 0.5.0, which ignore labels. Labels do not fit into a notification, so gateways poll for them.
+-- The font-set key of a job that requires labels is stored behind the number 1e9, which `runner_fits` skips in every
+-- running gateway. Labels do not fit into a notification, so gateways poll for them.
 -- Parameters: $1 id uuid, $2 idempotency key text, $3 target text, $4 org_id text, $5 job type text, $6 priority
 --   integer, $7 spec jsonb, $8 execution_id text, $9 runtime digest text or null, $10 minimum font-set version text or
 --   null, $11 its version key numeric[] or null, $12 output_bytes_max bigint, $13 timeout_s integer, $14 idle_s
