@@ -161,16 +161,6 @@ async def test_a_requeued_job_that_an_operator_cancels_costs_what_its_try_did(fl
     assert await in_view(fleet, job) == records
 
 
-async def test_a_job_without_a_price_reserves_and_costs_the_default_rates(fleet):
-    recorder = UsageRecorder(fleet.store.database)
-    job = await fleet.add(spec={"requested": {"durationSec": 30}})
-    lease = await running(fleet)
-    assert [await recorder.reserve(), await recorder.reserve()] == [1, 0]
-    assert await recorder.totals("acme") == [CreditTotals("acme", 1, Decimal("1.5"), 0, Decimal(0))]
-    await fleet.store.end([JobOutcome(lease, "done")], now=fleet.now)
-    assert await in_view(fleet, job) == [("charged", 0, Decimal("1.5"))]
-
-
 async def test_retention_keeps_reservations_and_charges(fleet):
     await create(fleet)
     await fleet.store.end([JobOutcome(await running(fleet), "done")], now=fleet.now)

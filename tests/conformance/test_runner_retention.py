@@ -7,6 +7,7 @@ import pytest_asyncio
 
 from rota.errors import JobNotFound
 from rota.model.lease import Lease
+from rota.queue.io.store import Store
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.gateway.io.retention import Retention
 from rota.runners.gateway.io.usage import UsageRecorder
@@ -38,12 +39,6 @@ async def test_ended_jobs_are_pruned_with_their_sessions_but_usage_is_kept(fleet
     held = await fleet.add(job_type="video.analyze.extract")
     lease = (await fleet.one(job_types=("video.analyze.extract",))).lease
     fleet.advance(8 * DAY_S)
-    # Their usage has not been recorded yet.
-    assert await retention.prune_jobs(now=fleet.now) == 0
-    await fleet.store.database.fetch(
-        "UPDATE rota.runner_jobs SET accepted_at = $1 WHERE job_id = $2", fleet.now, done.id
-    )
-    await UsageRecorder(fleet.store.database).record(now=fleet.now)
     assert await retention.prune_jobs(now=fleet.now) == 1
     with pytest.raises(JobNotFound):
         await fleet.store.job(done.id)
@@ -56,6 +51,14 @@ async def test_ended_jobs_are_pruned_with_their_sessions_but_usage_is_kept(fleet
     assert await retention.prune_jobs(now=fleet.now) == 1
     assert await fleet.state(waits) == "Queued" and await fleet.state(held) == "Assigned"
     assert lease == Lease(held.id, 1)
+
+
+async def test_a_job_is_not_pruned_before_its_usage_is_recorded(fleet: Fleet, retention: Retention) -> None:
+    await Store(fleet.store.database).cancel([(await fleet.add()).id], reason="by hand")
+    fleet.advance(31 * DAY_S)
+    assert await retention.prune_jobs(now=fleet.now) == 0
+    await UsageRecorder(fleet.store.database).record(now=fleet.now)
+    assert await retention.prune_jobs(now=fleet.now) == 1
 
 
 async def test_prune_jobs_respects_its_limit(fleet: Fleet, retention: Retention) -> None:

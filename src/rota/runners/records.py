@@ -83,7 +83,7 @@ class NewRunnerJob:
         one_shot: Whether the job is requeued when its lease expires, while it has tries left. A session job is not.
         max_tries: The most tries of a one-shot job.
         trace: A W3C traceparent.
-        price: The credits to reserve. A job without a price costs the default rates.
+        price: The credits to reserve.
         units: What the price is for.
         engine_lease_s: How long the job keeps its execution from other jobs after its engine's last renewal.
         template: The tag of the required template, if any.
@@ -111,8 +111,8 @@ class NewRunnerJob:
     one_shot: bool = False
     max_tries: int = ONE_SHOT_TRIES
     trace: str | None = None
-    price: Decimal | None = None
-    units: Mapping[str, int | float] | None = None
+    price: Decimal = Decimal(0)
+    units: Mapping[str, int | float] = field(default_factory=dict)
     engine_lease_s: int | None = None
     template: str | None = None
     work_key: str | None = None
@@ -227,7 +227,7 @@ class RunnerJob:
     failure_code: str | None
     failure_retryable: bool | None
     claimed_class: str | None
-    price: Decimal | None = None
+    price: Decimal = Decimal(0)
     ran_before: bool = False
     required_labels: Sequence[str] = ()
     preferred_labels: Sequence[str] = ()

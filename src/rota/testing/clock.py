@@ -83,15 +83,6 @@ class PresentClock(FakeClock):
         """Starts at `START` unless the clock has been read, so that schedules do not depend on the time of the test."""
         self._is_started = True
 
-    def catch_up(self, run_after: datetime) -> None:
-        """Advances to the time from which a test has computed a `run_after`.
-
-        That is the application's time, or `START` for a time shortly after it, where the clock of release 0.2.0 began.
-        """
-        present = datetime.now(UTC)
-        counts_from_start = timedelta(0) <= run_after - START < min(START - present, timedelta(days=31))
-        self.advance_to(START if counts_from_start else present)
-
 
 @contextlib.contextmanager
 def unfrozen_loop() -> Iterator[None]:

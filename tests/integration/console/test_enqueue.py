@@ -99,7 +99,7 @@ async def test_a_tenants_user_cannot_reach_the_jobs_of_another(app, site):
     for fields in (
         {"dedupe_key": "k", "dedupe_scope": "replace"}, {"order_key": "ledger"}, {"metadata": {"user": "root"}},
         {"limit_key": "bank", "key_concurrency": 1}, {"after": [str(shared.id)]}, copy | {"key_concurrency": 9},
-        copy | {"queue": "nowhere"}, copy | {"after": str(own.id)},
+        copy | {"queue": "nowhere"}, copy | {"after": str(own.id)}, copy | {"delay_s": 60},
     ):  # fmt: skip
         assert (await client.post("/api/jobs", json=JOB | fields)).status_code == 403, fields
     for name in ("after", "parent_id"):
@@ -108,7 +108,7 @@ async def test_a_tenants_user_cannot_reach_the_jobs_of_another(app, site):
     for later, status in ((other, 404), (shared, 403)):
         response = await client.post("/api/jobs", json=JOB | {"after": [str(own.id), str(later.id)]})
         assert (response.status_code, response.json().get("field")) == (status, "after")
-    for fields in (copy | {"delay_s": 60}, {"after": str(own.id), "parent_id": str(own.id)}):
+    for fields in (copy, {"after": str(own.id), "parent_id": str(own.id)}):
         assert (await client.post("/api/jobs", json=JOB | fields)).status_code == 200
     assert 'name="order_key"' not in (await client.get("/jobs/new")).text
 

@@ -109,7 +109,7 @@ async def test_by_default_only_rotas_own_runners_have_a_minimum_version(migrated
         rotas = {"agentVersion": "0.3.0", "isolation": ["seccomp"]}
         async with connected(replica, device.auth(), capabilities=rotas) as runner:
             assert runner.seen[0]["payload"]["minAgentVersion"] == "0.4.0"
-            _, listing = await engine.request("GET", "/runners")
+            _, listing = await engine.request("GET", "/internal/v1/runners")
             assert [(one["available"], one["requiredVersion"]) for one in listing["runners"]] == [(False, "0.4.0")]
         async with connected(replica, device.auth(), capabilities={"agentVersion": "0.3.0"}) as runner:
             assert "minAgentVersion" not in runner.seen[0]["payload"]

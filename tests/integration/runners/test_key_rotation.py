@@ -1,6 +1,5 @@
 """A paired device rotates its key, and always has a key that the gateway accepts."""
 
-from rota.runners.agent.io.identity import _parse_key
 import asyncio
 import base64
 import os
@@ -20,7 +19,7 @@ from rota.errors import RunnerError, SettingsError
 from rota.io.net.tls import trusted
 from rota.runners.agent.address import parse_gateway
 from rota.runners.agent.io import pairing
-from rota.runners.agent.io.identity import NEXT_NAME, Identity, new_key, read_identity, write_identity
+from rota.runners.agent.io.identity import NEXT_NAME, Identity, _parse_key, new_key, read_identity, write_identity
 from rota.runners.agent.io.main import runner_identity
 from rota.runners.gateway.io.main import Replica
 from rota.runners.handshake import sign_hello
@@ -80,7 +79,7 @@ async def test_the_key_can_be_rotated_while_the_runner_runs(replica: Replica, pa
     at = parse_gateway(paired.gateway)
     proof = authenticate(0.0)
     assert proof == sign_hello(
-        private_key=after.key.private_bytes_raw(),
+        private_key=_parse_key(after.private_key).private_bytes_raw(),
         device_id=after.device_id,
         host=at.host,
         wall=0.0,
@@ -109,7 +108,7 @@ async def test_a_rotation_whose_response_was_lost_can_be_completed(
 ) -> None:
     pending = msgspec.structs.replace(paired, private_key=new_key()[0])
     write_identity(tmp_path, pending, name=NEXT_NAME)
-    public = pending.key.public_key().public_bytes_raw()
+    public = _parse_key(pending.private_key).public_key().public_bytes_raw()
     await replica.driver.devices.rotate_key(paired.device_id, public, overlap_s=overlap_s)
     await rotate(replica, tmp_path)
     assert stored_identity(tmp_path) == pending and await is_accepted(replica, pending)
@@ -129,7 +128,7 @@ async def test_an_unreachable_gateway_leaves_the_current_key_in_place(
 
 async def test_unauthorised_rotations_are_refused(replica: Replica, paired: Identity, tmp_path: Path) -> None:
     async with Engine(replica) as engine:
-        device = Device(paired.device_id, paired.key)
+        device = Device(paired.device_id, _parse_key(paired.private_key))
         key = b64(Ed25519PrivateKey.generate().public_key().public_bytes_raw())
 
         async def request(auth: dict[str, Any], public_key: str = key, **more: Any) -> tuple[int, str]:

@@ -343,8 +343,7 @@ class Paired(Body, frozen=True):
 def new_job(request: CreateJob, rates: Rates | None = None) -> NewRunnerJob:
     """Converts a request to a job, filling in the protocol's defaults and its price."""
     usage, base = (
-        usage_of(request.job_type, spec, target=request.target, failure_class=None, rates=rates or Rates())
-        for spec in (request.spec, {})
+        usage_of(request.job_type, spec, target=request.target, rates=rates or Rates()) for spec in (request.spec, {})
     )
     work_key = request.work_key and "|".join((request.org_id, request.target, request.job_type, request.work_key))
     limits = request.limits

@@ -23,7 +23,7 @@ PLACES: Final = Decimal("0.0001")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rates:
-    """The price list. The defaults are also the prices of jobs that were stored without one.
+    """The price list.
 
     Attributes:
         base: The credits per job, by job type.
@@ -86,8 +86,6 @@ def rates_of(settings: Settings) -> Rates:
 def credits_of(job: RunnerJob) -> JobCredits:
     """Returns the credits that a job has reserved, or how they were settled."""
     price, zero = job.price, 0 * PLACES
-    if price is None:
-        price = usage_of(job.job_type, job.spec, target=job.target, failure_class=None, rates=Rates()).credits
     if not job.ended:
         return JobCredits("reserved", price, price, zero)
     if not job.ran:
@@ -101,15 +99,13 @@ def charge(price: Decimal, failure_class: str | None) -> Decimal:
     return (Decimal(0) if failure_class == FailureClass.PLATFORM else price).quantize(PLACES)
 
 
-def usage_of(job_type: str, spec: Mapping[str, Any], *, target: str, failure_class: str | None, rates: Rates) -> Usage:
+def usage_of(job_type: str, spec: Mapping[str, Any], *, target: str, rates: Rates) -> Usage:
     """Returns the usage of a job that ran.
 
     Args:
         job_type: The job's type.
         spec: The spec that the engine submitted.
         target: Where the job ran.
-        failure_class: The class determined by the platform, or None if the job did not fail. A `platform` failure is
-            free.
         rates: The price list.
     """
     requested = spec.get("requested")
@@ -120,7 +116,7 @@ def usage_of(job_type: str, spec: Mapping[str, Any], *, target: str, failure_cla
     minutes = _exact(duration_s) / 60
     full = rates.base.get(job_type, rates.other) + rates.per_minute * minutes * pixels / FULL_HD
     share = rates.desktop_share if target == "OrgRunner" else Decimal(1)
-    return Usage({"jobs": 1, "seconds": duration_s, "pixels": pixels}, charge(full * share, failure_class))
+    return Usage({"jobs": 1, "seconds": duration_s, "pixels": pixels}, (full * share).quantize(PLACES))
 
 
 def _exact(number: Decimal | float) -> Decimal:

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from rota.runners.gateway.usage import Rates, usage_of
+from rota.runners.gateway.usage import Rates, charge, usage_of
 
 
 def credits(
     spec: dict[str, Any], *, job_type: str = "video.compile", target: str = "CloudPool", **options: Any
 ) -> Decimal:
     rates = options.pop("rates", Rates())
-    return usage_of(job_type, spec, target=target, failure_class=options.pop("failed", None), rates=rates).credits
+    return usage_of(job_type, spec, target=target, rates=rates).credits
 
 
 def spec_of(duration_s: Any, width: Any = 1920, height: Any = 1080) -> dict[str, Any]:
@@ -34,7 +34,7 @@ def test_a_job_on_the_customers_machine_costs_a_share() -> None:
 
 @pytest.mark.parametrize(("failed", "charged"), [("platform", 0), ("runner", 2), ("input", 2), ("from the future", 2)])
 def test_only_platform_failures_are_free(failed: str, charged: int) -> None:
-    assert credits(spec_of(60), failed=failed) == charged
+    assert charge(credits(spec_of(60)), failed) == charged
 
 
 @pytest.mark.parametrize("value", [-1, 0, "60", None, True, float("nan"), [], {}])

@@ -114,7 +114,6 @@ class JobCreation(GatewayTables):
         return replace(job, price=job.price - (job.price if row["same_units"] else job.base_price))
 
     async def _check_credits(self, job: NewRunnerJob, available: Decimal, conn: Connection) -> None:
-        assert job.price is not None, "a job without a price has no limit"
         reserved = (await self._fetch("reserved_credits.sql", job.org_id, conn=conn))[0]["reserved"]
         if reserved + job.price > available:
             raise NotEnoughCredits(price=job.price, reserved=reserved, available=available)

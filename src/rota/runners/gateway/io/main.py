@@ -369,9 +369,8 @@ class Replica:
         for job_id, state in done.items():
             log.info("runner job is over", job_id=str(job_id), state=state)
         usage = UsageRecorder(self._database)
-        for step in (usage.reserve, usage.record):
-            while await step() >= RECORDED_MAX:
-                pass
+        while await usage.record() >= RECORDED_MAX:
+            pass
         self._metrics.set_queue_depths(await store.depth(self.driver.org_cap))
         self._metrics.resting = await store.resting()
 

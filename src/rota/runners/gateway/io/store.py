@@ -102,7 +102,7 @@ class RunnerStore(LeaseStore):
             job.max_tries,
             job.trace,
             job.price,
-            None if job.units is None else json_text(job.units),
+            json_text(job.units),
             job.engine_lease_s,
             job.template,
             job.work_key,

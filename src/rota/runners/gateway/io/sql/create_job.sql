@@ -6,8 +6,8 @@
 -- Parameters: $1 id uuid, $2 idempotency key text, $3 target text, $4 org_id text, $5 job type text, $6 priority
 --   integer, $7 spec jsonb, $8 execution_id text, $9 runtime digest text or null, $10 minimum font-set version text or
 --   null, $11 its version key numeric[] or null, $12 output_bytes_max bigint, $13 timeout_s integer, $14 idle_s
---   integer, $15 one_shot boolean, $16 max_tries integer, $17 trace text or null, $18 price numeric or null, $19 its
---   units jsonb or null, $20 the engine's lease_s integer or null, $21 template tag text or null, $22 work key text or
+--   integer, $15 one_shot boolean, $16 max_tries integer, $17 trace text or null, $18 price numeric, $19 its
+--   units jsonb, $20 the engine's lease_s integer or null, $21 template tag text or null, $22 work key text or
 --   null, $23 required labels text[], $24 preferred labels text[], $25 last_try boolean, $26 counts_backlog boolean,
 --   $27 now timestamptz or null.
 -- Rows: id, if the job was created. Otherwise read the existing job by key; if there is none, the organisation is

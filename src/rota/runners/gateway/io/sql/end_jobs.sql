@@ -1,6 +1,6 @@
 -- Ends runner jobs as done, failed, cancelled or expired, and notifies the gateways. Fenced by epoch. The failure class
--- is the one that the platform determined; the class that the runner reported is stored separately. A job
--- that has a price is settled, by the rules of `credits_of` in gateway/usage.py. A fault or a success counts
+-- is the one that the platform determined; the class that the runner reported is stored separately. Each
+-- job is settled, by the rules of `credits_of` in gateway/usage.py. A fault or a success counts
 -- for the runner's health. A refusal counts against its build, for this work only.
 -- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[] (null for a queued job), $3 states text[], $4 errors
 --   text[], $5 results jsonb[], $6 failure classes text[], $7 failure codes text[], $8 retryable boolean[], $9 reported
@@ -31,7 +31,7 @@ WITH given AS MATERIALIZED (
 ), facts AS (
     UPDATE :"schema".runner_jobs AS r
     SET failure_class = ended.failure_class, failure_code = ended.code, failure_retryable = ended.retryable,
-        claimed_class = ended.claimed, usage_recorded = r.price IS NOT NULL, interrupted_op = ended.op,
+        claimed_class = ended.claimed, usage_recorded = true, interrupted_op = ended.op,
         refusing_builds = CASE WHEN ended.refused OR ended.failure_class = 'input' THEN :"schema".builds_after_refusal(r.job_id)
                                ELSE r.refusing_builds END,
         rerun = CASE WHEN ended.stopped OR ended.failure_class = 'input'
@@ -52,7 +52,7 @@ WITH given AS MATERIALIZED (
         (job_id, org_id, target, job_type, units, credits, outcome, failure_class, recorded_at)
     SELECT job_id, tenant, place, kind, units, CASE failure_class WHEN 'platform' THEN 0.0000 ELSE price END, outcome,
            failure_class, now
-    FROM facts WHERE ran AND price IS NOT NULL
+    FROM facts WHERE ran
     ON CONFLICT DO NOTHING
 ), closed AS (
     UPDATE :"schema".runner_sessions AS s SET closed_at = ended.now, closed_reason = coalesce(ended.code, ended.outcome)

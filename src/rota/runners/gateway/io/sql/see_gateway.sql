@@ -3,6 +3,6 @@
 -- Rows: none.
 -- Locks: the row.
 -- Index: gateways_pkey.
-INSERT INTO :"schema".gateways AS g (instance, address, seen_at, lists_runners)
-VALUES ($1, $2, coalesce($3::timestamptz, now()), true)
+INSERT INTO :"schema".gateways AS g (instance, address, seen_at)
+VALUES ($1, $2, coalesce($3::timestamptz, now()))
 ON CONFLICT (instance) DO UPDATE SET address = EXCLUDED.address, seen_at = EXCLUDED.seen_at
