@@ -1048,7 +1048,7 @@ class _OnDatabase(App):
     include = _of_app("include")
 
     def __init__(self, app: App, name: str) -> None:
-        vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self.database))
+        vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self._database))
         vars(self).update(sync=SyncApp(self))
 
     def __getattr__(self, name: str) -> Any:
