@@ -104,11 +104,6 @@ class KindSettings:
     step_threads: int | None = None
     has_default_limit: bool = field(default=False, compare=False)
 
-    @property
-    def role(self) -> str:
-        """The other name of `queue`, which programs can read through `App.handlers`."""
-        return self.queue
-
     def check(self) -> None:
         """Validates the settings.
 
