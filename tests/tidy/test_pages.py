@@ -13,6 +13,8 @@ import rota
 from rota.cli import main
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.job import NEXT_STATES
+from rota.worker.handlers.job_options import EnqueueOptions, HandlerOptions
+from rota.worker.io.execution.ctx.step_options import StepOptions
 from tests.pages import PAGES, ROOT, blocks_of, name_of
 from tests.tidy.files import assert_none, files
 from tools.docs import reference
@@ -46,12 +48,12 @@ def test_the_reference_lists_every_public_name():
 
 
 @pytest.mark.parametrize(
-    ("heading", "function"), [("Task options", rota.App.job), ("Enqueue options", rota.App.enqueue)]
+    ("heading", "options"),
+    [("Task options", HandlerOptions), ("Enqueue options", EnqueueOptions), ("Step options", StepOptions)],
 )
-def test_the_reference_has_a_row_for_each_option(heading, function):
-    section = (ROOT / "docs/reference/api.md").read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    options = [one.name for one in inspect.signature(function).parameters.values() if one.kind is one.KEYWORD_ONLY]
-    assert re.findall(r"^\| `(\w+)` \|", section, flags=re.MULTILINE) == options
+def test_the_reference_has_a_row_for_each_option(heading, options):
+    section = reference.pages()["docs/reference/api.md"].partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    assert re.findall(r"^\| `(\w+)` \|", section, flags=re.MULTILINE) == list(options.__annotations__)
 
 
 def test_the_readme_starts_with_the_commands_to_install_run_and_test():
