@@ -16,7 +16,7 @@ from rota.queue.claims.kind_groups import KindGroups
 from rota.queue.job import ClaimRequest, SharedClaim
 from rota.worker.claiming.capacity import Slots, may_be_cut_short
 from rota.worker.claiming.competition import Competition, Refills
-from rota.worker.claiming.events import Claim
+from rota.worker.claiming.events import CheckPrefetch, Claim
 from rota.worker.claiming.window import PrefetchWindow
 
 SURVEY_EVERY_S: Final = 2.0
@@ -33,7 +33,7 @@ def suits_refills(queues: Collection[str] | None, *, kinds: int) -> bool:
 
 
 class ByQueue:
-    """A `ClaimPolicy`.
+    """A `ClaimPolicy` whose spare places are Celery's prefetch window.
 
     Args:
         celery_tasks: The tasks of the Celery app. The budget may have other kinds too.
@@ -43,7 +43,7 @@ class ByQueue:
 
     def __init__(self, slots: Slots, celery_tasks: frozenset[str], *, uses_refills: bool, listens: bool = True) -> None:
         self.celery_tasks = celery_tasks
-        self.window: PrefetchWindow | None = None
+        self._window: PrefetchWindow | None = None
         self._slots = slots
         self._uses_refills = uses_refills
         self._listens = listens
@@ -69,8 +69,8 @@ class ByQueue:
         slots.budget = replace(slots.budget, size=concurrency)
         if slots.spare_places:
             slots.spare_places = spare
-        if self.window is None or self.window.spare != spare:
-            self.window = PrefetchWindow(slots, spare) if spare else None
+        if self._window is None or self._window.spare != spare:
+            self._window = PrefetchWindow(slots, spare) if spare else None
         self._start_once = start_once
         self._built_for = None
 
@@ -104,7 +104,7 @@ class ByQueue:
         unlimited = self._refills.kinds()
         if unlimited is self._built_for:
             return
-        places = self._slots.budget.size + (self.window.spare if self.window else 0)
+        places = self._slots.budget.size + (self._window.spare if self._window else 0)
         kinds = [kind for kind in unlimited.by_name.values() if kind.name in self.celery_tasks and kind.limit >= places]
         self._kinds = KindGroups(kinds)
         self._starting_kinds = KindGroups(
@@ -143,6 +143,37 @@ class ByQueue:
             return self._slots.sharing
         self._sort_kinds()
         return self._kinds.names
+
+    # The prefetch window
+
+    @property
+    def shares_load(self) -> bool:
+        """Whether it has a window. The other workers then have one too, which stays closed while this one is idle."""
+        return self._window is not None
+
+    @property
+    def query_at(self) -> float:
+        """When to check for idle workers."""
+        return self._window.check_at if self._window else inf
+
+    def behind(self, now: float) -> None:
+        """Plans a check."""
+        if self._window:
+            self._window.behind(now)
+
+    def claimed(self, competition: Competition, *, now: float) -> None:
+        """Closes the window if no due job is left, and otherwise plans a check."""
+        if self._window:
+            self._window.claimed(caught_up=not competition.wanted(enough=1), now=now)
+
+    def query(self, now: float) -> CheckPrefetch | None:
+        """Returns the check for idle workers, if it is due."""
+        return CheckPrefetch() if now >= self.query_at else None
+
+    def answered(self, *, result: bool, now: float) -> None:
+        """Opens the window if the check has found no idle worker."""
+        if self._window:
+            self._window.checked(may_prefetch=result, now=now)
 
 
 def _completed(

@@ -18,7 +18,6 @@ from rota.worker.claiming.capacity import Slots, at_least, may_be_cut_short
 from rota.worker.claiming.competition import Competition, Refills, ran_as_refill
 from rota.worker.claiming.due import DueJobs
 from rota.worker.claiming.events import Claim
-from rota.worker.claiming.window import PrefetchWindow
 
 FRESH_S_PER_KIND: Final = 0.002
 """Claims rely on the last survey for this long for each of its kinds, so surveys take a fixed share of the time."""
@@ -30,10 +29,11 @@ EXTRA_KINDS: Final = 3
 
 
 class ByTask:
-    """A `ClaimPolicy`."""
+    """A `ClaimPolicy` without spare places."""
 
     celery_tasks = frozenset[str]()
-    window: PrefetchWindow | None = None
+    shares_load = False
+    query_at = inf
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots
@@ -116,6 +116,18 @@ class ByTask:
     def watched_kinds(self) -> Collection[str]:
         """Returns all kinds of the budget, because each survey covers them."""
         return self._slots.sharing
+
+    def behind(self, now: float) -> None:
+        """Does nothing."""
+
+    def claimed(self, competition: Competition, *, now: float) -> None:
+        """Does nothing."""
+
+    def query(self, now: float) -> None:
+        """Needs no statement."""
+
+    def answered(self, *, result: bool, now: float) -> None:
+        """Does nothing."""
 
 
 def _divide(ranked: Sequence[ClaimRequest], places: int, level: int) -> list[ClaimRequest]:

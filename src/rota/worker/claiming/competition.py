@@ -17,21 +17,23 @@ from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.limits import NO_LIMITS
 from rota.worker.claiming.capacity import CLAIM_BYTES, CLAIM_MAX, Slots, at_least, may_be_cut_short
 from rota.worker.claiming.due import DueJobs
-from rota.worker.claiming.events import Claim
+from rota.worker.claiming.events import Claim, PolicyQuery
 from rota.worker.claiming.prefetch import Prefetcher
-from rota.worker.claiming.window import PrefetchWindow
 
 SLOW_REFILL_S: Final = 0.01
 """A refill is slow if it takes this long, and twice as long as the last survey. On a busy machine, both vary."""
 
 
 class ClaimPolicy(Protocol):
-    """Decides which jobs get the free places of the budget."""
+    """Decides which jobs get the free places of the budget, and when the worker has spare places beyond it."""
 
-    celery_tasks: frozenset[str]
-    """The tasks of a Celery app. Their jobs name a queue."""
-    window: PrefetchWindow | None
-    """The prefetch window, if the worker may hold more jobs than it has slots."""
+    @property
+    def shares_load(self) -> bool:
+        """Whether other workers' policies depend on the load in this worker's row of `rota.waiting`."""
+
+    @property
+    def query_at(self) -> float:
+        """From when `query` returns a statement."""
 
     def claim(self, competition: "Competition", *, now: float) -> Claim:
         """Returns the claim for the free places."""
@@ -43,6 +45,18 @@ class ClaimPolicy(Protocol):
 
     def watched_kinds(self) -> Collection[str]:
         """Returns the kinds whose new jobs a series of full claims finds without notifications."""
+
+    def behind(self, now: float) -> None:
+        """Records that jobs may be due for which no other worker is responsible."""
+
+    def claimed(self, competition: "Competition", *, now: float) -> None:
+        """Records the end of any claim, whether or not kinds have competed in it."""
+
+    def query(self, now: float) -> PolicyQuery | None:
+        """Returns a statement of the policy's own for the end of this round, if it needs one."""
+
+    def answered(self, *, result: bool, now: float) -> None:
+        """Records the result of that statement."""
 
 
 class Competition:

@@ -169,7 +169,8 @@ class TimerFired(Struct, frozen=True):
     """The time in `Planner.wake_at` has come."""
 
 
-Statement = Claim | Subscribe | CheckPrefetch | Disown
+PolicyQuery = CheckPrefetch
+Statement = Claim | Subscribe | Disown | PolicyQuery
 Command = Start | GiveBack | Relay | Admit | Continue
 _Reply = Replied | Failed
 _Hint = BecameDue | Notified | Written | Polled | JobsChosen | TimerFired

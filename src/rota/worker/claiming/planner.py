@@ -93,8 +93,7 @@ class Planner:
                 self._notified(event.kinds, event.part, now)
             case events.BecameDue():
                 self._mark_due(event.kinds)
-                if self.policy.window:
-                    self.policy.window.behind(now)
+                self.policy.behind(now)
             case events.TimerFired():
                 self._timer_fired(now)
             case events.Polled():
@@ -167,9 +166,7 @@ class Planner:
             statement = next(self._round, None)
         elif self._due.highest or self._wake_ups.full_since:
             self._wake_by(now + COALESCE_S)
-        review_at = self._wake_ups.review_at
-        if self.policy.window:
-            review_at = min(review_at, self.policy.window.check_at)
+        review_at = min(self._wake_ups.review_at, self.policy.query_at)
         # Only the end of a round acts on these times, so an earlier timer could fire in a loop.
         self._wake_by(max(now + COALESCE_S, review_at))
         return statement
@@ -210,14 +207,13 @@ class Planner:
         if slots.sharing and (claim := self._reserve_claim(self._sent_at)):
             self._at_once = self._for_reserve = True
             yield claim
-        # Other workers' windows depend on the row too, even without notifications.
-        if self._wake_ups.listens or self.policy.window or self._wake_ups.row.kinds:
+        if self._wake_ups.listens or self.policy.shares_load or self._wake_ups.row.kinds:
             if row := self._wake_ups.next_row(surveyed=competing, now=self._sent_at):
                 yield row
             self._wake_by(self._wake_ups.renew_at)
-        if self.policy.window and self._sent_at >= self.policy.window.check_at:
+        if query := self.policy.query(self._sent_at):
             self._at_once = True
-            yield events.CheckPrefetch()
+            yield query
 
     def _reserve_claim(self, now: float) -> Claim | None:
         slots = self.slots
@@ -248,7 +244,7 @@ class Planner:
     def _failed(self) -> None:
         if isinstance(self._in_flight, Subscribe):
             self._wake_ups.lost()
-        elif not isinstance(self._in_flight, events.CheckPrefetch):
+        elif not isinstance(self._in_flight, events.PolicyQuery):
             self._claim_failed = True
         self._in_flight = None
         self._round = iter(())
@@ -263,8 +259,8 @@ class Planner:
             return self._claimed(statement, result, now)
         if isinstance(statement, Subscribe):
             self._mark_due(self._wake_ups.stored(statement, sent_at=self._sent_at, now=now))
-        elif isinstance(statement, events.CheckPrefetch) and self.policy.window:
-            self.policy.window.checked(may_prefetch=bool(result), now=now)
+        elif isinstance(statement, events.PolicyQuery):
+            self.policy.answered(result=bool(result), now=now)
         return []
 
     def _claimed(self, claim: Claim, result: SharedClaim | list[ClaimedJob], now: float) -> list[Command]:
@@ -289,8 +285,7 @@ class Planner:
         if started := self._held.add_running(for_slots):
             commands.append(Start(started, self._sent_at, prefetched=False))
             self._record_starts({job.kind for job in started}, in_reserve=self._for_reserve, now=now)
-        if self.policy.window:
-            self.policy.window.claimed(caught_up=not self._competition.wanted(enough=1), now=now)
+        self.policy.claimed(self._competition, now=now)
         self._end_claim()
         return commands
 
@@ -321,8 +316,8 @@ class Planner:
     def _notified(self, kinds: Collection[str], part: Part, now: float) -> None:
         if due := [kind for kind in kinds if self._wake_ups.notified(kind, part, now=now)]:
             self._mark_due(due)
-            if self.policy.window and part in ("anyone", "named", "full"):
-                self.policy.window.behind(now)
+            if part in ("anyone", "named", "full"):
+                self.policy.behind(now)
 
     def _relay(self, now: float) -> list[Command]:
         offers = self._wake_ups.offers
@@ -387,7 +382,7 @@ class Planner:
             self.prefetcher.record_ends(kind, count, now=now)
             if kind in slots.cpu_bound or kind in slots.allowances:
                 self._at_once = True
-        self._wake_ups.slots_freed(has_window=self.policy.window is not None, now=now)
+        self._wake_ups.slots_freed(shares_load=self.policy.shares_load, now=now)
 
     def _wait_began(self, wait: Wait, now: float) -> None:
         given_up = self._held.begin_wait(wait)

@@ -141,8 +141,8 @@ class WakeUps:
         if self.review_at == inf and self.row.kinds:
             self.review_at = now + LOAD_AFTER_S
 
-    def slots_freed(self, *, has_window: bool, now: float) -> None:
-        """Records that jobs have ended or have become idle."""
+    def slots_freed(self, *, shares_load: bool, now: float) -> None:
+        """Records that jobs have ended or have become idle. `shares_load` is that of the `ClaimPolicy`."""
         shows_load = self.row.has_jobs or self.row.no_slot
         if any(self._slots.running.values()):
             if shows_load:
@@ -150,7 +150,7 @@ class WakeUps:
         elif not shows_load:
             # A series of short jobs must not count as one long job.
             self.review_at = inf
-        elif has_window and self.row.kinds:
+        elif shares_load and self.row.kinds:
             # Until the row shows that this worker is idle, the others could prefetch its next jobs.
             self.review_at = now
         else:

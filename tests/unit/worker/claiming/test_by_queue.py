@@ -129,7 +129,7 @@ def test_a_resized_window_applies_at_once():
     worker.policy.resize(concurrency=3, spare=1, start_once=frozenset())
     assert worker.next_claim(now=1).places == 4
     worker.policy.resize(concurrency=3, spare=0, start_once=frozenset())
-    assert (worker.next_claim(now=1).places, worker.policy.window) == (3, None)
+    assert (worker.next_claim(now=1).places, worker.policy.shares_load) == (3, False)
 
 
 @pytest.mark.parametrize(("queues", "kinds", "expected"), [(20, 1, True), (21, 1, False), (21, 21, True)])
@@ -175,9 +175,9 @@ def test_a_refill_covers_only_tasks_whose_limits_it_cannot_exceed(limit, spare, 
 def test_a_window_survives_a_resize_that_keeps_its_size():
     policy, competition = surveyed(due={})
     policy.resize(concurrency=2, spare=3, start_once=frozenset())
-    policy.window.behind(0)
+    policy.behind(0)
     policy.resize(concurrency=4, spare=3, start_once=frozenset())
-    assert (policy.window.check_at, competition.slots.free_places()) == (CHECK_AFTER_S, 4)
+    assert (policy.query_at, competition.slots.free_places()) == (CHECK_AFTER_S, 4)
 
 
 @pytest.mark.parametrize(("listens", "is_survey"), [(True, False), (False, True)])

@@ -147,7 +147,7 @@ def test_the_row_is_renewed_halfway_from_when_it_was_sent():
 def test_a_row_without_kinds_is_neither_renewed_nor_reviewed():
     wake_ups, _, _ = worker()
     wake_ups.stored(row("", has_jobs=True), sent_at=0, now=0)
-    wake_ups.slots_freed(has_window=True, now=1)
+    wake_ups.slots_freed(shares_load=True, now=1)
     assert (wake_ups.renew_at, wake_ups.review_at) == (inf, inf)
 
 
@@ -221,7 +221,7 @@ def test_the_row_follows_the_load_after_a_delay_and_only_if_it_has_changed():
 
 
 @pytest.mark.parametrize(
-    ("stored", "running", "has_window", "review_at"),
+    ("stored", "running", "shares_load", "review_at"),
     [
         (row("ab"), "b", True, inf),
         (row("ab"), "", True, inf),
@@ -231,10 +231,10 @@ def test_the_row_follows_the_load_after_a_delay_and_only_if_it_has_changed():
         (row("ab", has_jobs=True), "", True, 1),
     ],
 )
-def test_freed_slots_matter_only_to_a_row_that_shows_a_load(stored, running, has_window, review_at):
+def test_freed_slots_matter_only_to_a_row_that_shows_a_load(stored, running, shares_load, review_at):
     wake_ups, slots, _ = worker(stored=stored)
     run(slots, running)
-    wake_ups.slots_freed(has_window=has_window, now=1)
+    wake_ups.slots_freed(shares_load=shares_load, now=1)
     assert wake_ups.review_at == review_at
 
 
@@ -243,5 +243,5 @@ def test_the_end_of_the_last_job_cancels_the_review_that_its_start_has_planned(r
     wake_ups, slots, _ = worker()
     run(slots, running)
     wake_ups.review_soon(0)
-    wake_ups.slots_freed(has_window=False, now=0.01)
+    wake_ups.slots_freed(shares_load=False, now=0.01)
     assert wake_ups.review_at == review_at
