@@ -157,8 +157,8 @@ class ByQueue:
         return self._window.check_at if self._window else inf
 
     def behind(self, now: float) -> None:
-        """Plans a check."""
-        if self._window:
+        """Plans a check, unless the kinds' own limits leave no use for spare places."""
+        if self._window and self._slots.sharing:
             self._window.behind(now)
 
     def claimed(self, competition: Competition, *, now: float) -> None:

@@ -25,7 +25,10 @@ SLOW_REFILL_S: Final = 0.01
 
 
 class ClaimPolicy(Protocol):
-    """Decides which jobs get the free places of the budget, and when the worker has spare places beyond it."""
+    """Decides which jobs get the free places of the budget, and when the worker has spare places beyond it.
+
+    It has nothing to decide before kinds share the budget, so `claimed` and `query` are not called until then.
+    """
 
     @property
     def shares_load(self) -> bool:

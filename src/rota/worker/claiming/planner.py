@@ -3,16 +3,16 @@
 A driver passes each event to `handle` and carries out the commands that it returns. After an event, it asks `next` for
 statements, runs one at a time, and reports each with `Replied` or `Failed`. It sends `TimerFired` at `wake_at`.
 
-Claims come in rounds, in which each group of kinds has one turn, so that no group starves another. A round starts at
-once after a hint of new jobs, and otherwise when enough slots are free for a batch. Most rounds have only the claim
-that `plain.py` decides. See docs/ARCHITECTURE.md.
+Claims come in rounds, in which each group of kinds has one turn, so that no group starves another. The planner records
+what has happened since the last round began, and `_round_starts_at` decides from that and `NEXT_ROUND` when the next
+one starts. Most rounds have only the claim that `plain.py` decides. See docs/ARCHITECTURE.md.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import groupby
 from math import inf
 from operator import attrgetter
-from typing import Final, assert_never
+from typing import Final, Literal, assert_never
 
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
 from rota.worker.claiming import events, overtaking
@@ -35,6 +35,28 @@ BATCH_WAIT_S: Final = 0.05
 RESERVE_AFTER_S: Final = 0.25
 """The budget's reserve opens when no job has started for this long. Otherwise a waiting kind soon gets a place."""
 
+Stage = Literal["disown", "competition", "plain", "overtaking", "look_ahead", "reserve", "subscribe", "policy_query"]
+"""The parts of a round, in order. Each is a cause once it has sent a statement."""
+Cause = Literal[Stage, "hint", "timer", "failure", "places_left", "scarce_slot"]
+
+NEXT_ROUND: Final[frozendict[Cause, Literal["at_once", "with_batch"]]] = frozendict({
+    "disown":       "with_batch",
+    "competition":  "with_batch",
+    "plain":        "with_batch",
+    "overtaking":   "at_once",     # A further job may overtake, and it needs no free slot.
+    "look_ahead":   "with_batch",  # This stage repeats until it has nothing to claim.
+    "reserve":      "at_once",     # It claims one job, and the reserve may have more places.
+    "subscribe":    "with_batch",  # Its reply is a hint.
+    "policy_query": "at_once",     # Its reply may add spare places.
+    "hint":         "at_once",     # Jobs may have become due, or have been chosen by looking ahead.
+    "timer":        "at_once",     # The wait for a batch is over.
+    "failure":      "at_once",     # The rest of the round was dropped.
+    "places_left":  "at_once",     # The winners have not filled their places, so other kinds may.
+    "scarce_slot":  "at_once",     # A CPU slot or a share of the exec slots is free, which another kind may use.
+})  # fmt: skip
+"""How each cause lets the next round start. A batch of free slots is worth a wait: it costs less for each job."""
+
+_AT_ONCE: Final = frozenset(cause for cause, start in NEXT_ROUND.items() if start == "at_once")
 KIND_OF: Final = attrgetter("kind")
 
 
@@ -67,12 +89,13 @@ class Planner:
         self.muting = self._wake_ups.muting
         self._keyed: set[str] = set()
         """The kinds of which a job with an order key or a key limit was claimed."""
-        self._round: Iterator[Statement] = iter(())
-        self._at_once = True
-        """Whether the next round starts without waiting for a batch of free slots."""
+        self._causes: set[Cause] = {"hint"}
+        """What has happened since the last round began. At first, any job may be due."""
+        self._round: Iterator[tuple[Stage, Statement]] = iter(())
         self._in_flight: Statement | None = None
+        self._stage: Stage | None = None
+        """The stage of the round that has sent the last statement."""
         self._sent_at = -inf
-        self._for_reserve = False
         self._claim_failed = False
         self._completes = False
         """Whether the last claim of competing kinds was full, and could write completions."""
@@ -113,7 +136,7 @@ class Planner:
             case events.UnknownWaitsChanged():
                 self._unknown_waits_changed(event.count)
             case events.JobsChosen():
-                self._at_once = True
+                self._causes.add("hint")
             case events.Failed():
                 self._failed()
             case _:
@@ -131,45 +154,54 @@ class Planner:
         """Returns the statement to send now, or None if there is nothing to do before the next event."""
         assert self._in_flight is None, "the previous statement has no reply yet"
         self._sent_at = now
-        statement = next(self._round, None)
-        if statement is None and self.slots.paused is not None:
-            statement = self._begin_round(now)
-        if isinstance(statement, Claim):
-            self._begin_claim(statement)
-        self._in_flight = statement
-        return statement
+        planned = next(self._round, None)
+        if planned is None and self.slots.paused is not None:
+            planned = self._begin_round(now)
+        if planned is None:
+            return None
+        self._stage, self._in_flight = planned
+        self._causes.add(self._stage)
+        if isinstance(self._in_flight, Claim):
+            self._begin_claim(self._in_flight)
+        return self._in_flight
 
     def completes_soon(self, kinds: Collection[str]) -> bool:
         """Returns whether the end of these kinds' jobs probably leads to a claim that writes their completions."""
         has_backlog = self._completes or self.slots.spare_places > 0
         return has_backlog and self.slots.sharing.issuperset(kinds)
 
-    def _wake_by(self, at: float) -> None:
-        self.wake_at = min(self.wake_at, at)
-
     def _mark_due(self, kinds: Collection[str]) -> None:
         self._due.mark(kinds)
         if self._competition.ceilings:
             self._competition.reconsider(kinds)
-        self._at_once = True
+        self._causes.add("hint")
 
     # Rounds
 
-    def _begin_round(self, now: float) -> Statement | None:
+    def _begin_round(self, now: float) -> tuple[Stage, Statement] | None:
         """Returns the first statement of a new round. If it is too early for one, it sets the timer instead."""
-        statement = None
-        if self.slots.spare_places and self._waits_for_spare_places(now):
-            self._wake_by(self._last_start_at + BATCH_WAIT_S)
-        elif self._at_once or self._has_batch(now):
-            self._at_once = False
+        planned = None
+        starts_at = self._round_starts_at(now)
+        if starts_at <= now:
+            self._causes.clear()
             self._round = self._plan_round()
-            statement = next(self._round, None)
-        elif self._due.highest or self._wake_ups.full_since:
-            self._wake_by(now + COALESCE_S)
+            planned = next(self._round, None)
+        else:
+            self.wake_at = min(self.wake_at, starts_at)
         review_at = min(self._wake_ups.review_at, self.policy.query_at)
         # Only the end of a round acts on these times, so an earlier timer could fire in a loop.
-        self._wake_by(max(now + COALESCE_S, review_at))
-        return statement
+        self.wake_at = min(self.wake_at, max(now + COALESCE_S, review_at))
+        return planned
+
+    def _round_starts_at(self, now: float) -> float:
+        """Returns when the next round starts: now, later, or `inf` if it needs another event."""
+        if self.slots.spare_places and self._waits_for_spare_places(now):
+            return self._last_start_at + BATCH_WAIT_S
+        if not _AT_ONCE.isdisjoint(self._causes) or self._has_batch(now):
+            return now
+        if self._due.highest or self._wake_ups.full_since:
+            return now + COALESCE_S
+        return inf
 
     def _waits_for_spare_places(self, now: float) -> bool:
         is_too_few = self.slots.free_places() < self.slots.spare_places * 2 // 3
@@ -184,43 +216,40 @@ class Planner:
             kinds = [kind for kind in kinds if kind not in self.slots.sharing]
         return self._plain.has_batch(kinds, now=now)
 
-    def _plan_round(self) -> Iterator[Statement]:
+    def _plan_round(self) -> Iterator[tuple[Stage, Statement]]:
         """Yields the statements of a round. Each is built when the previous one has its reply, at `_sent_at`."""
         slots = self.slots
         if self._claim_failed:
-            yield Disown([job.id for job in self.prefetcher.jobs()])
+            yield "disown", Disown([job.id for job in self.prefetcher.jobs()])
         competing = frozenset[str]()
         if len(slots.sharing) > 1:
             competing = self._competition.begin_round(now=self._sent_at)
         if competing and (claim := self._competition.claim(now=self._sent_at)):
-            yield claim
+            yield "competition", claim
         for names in self._plain.groups(without=competing):
             if claim := self._plain.claim(names, now=self._sent_at):
-                yield claim
+                yield "plain", claim
         # The next three claim jobs that have no ordinary slot.
         for share in overtaking.full_shares(slots) if slots.allowances else ():
             if claim := overtaking.claim(share, slots=slots, due=self._due.highest):
-                self._at_once = True
-                yield claim
+                yield "overtaking", claim
         while self._held.waits["awaits_runner"] and (claim := self.look_ahead.claim()):
-            yield claim
+            yield "look_ahead", claim
         if slots.sharing and (claim := self._reserve_claim(self._sent_at)):
-            self._at_once = self._for_reserve = True
-            yield claim
+            yield "reserve", claim
         if self._wake_ups.listens or self.policy.shares_load or self._wake_ups.row.kinds:
             if row := self._wake_ups.next_row(surveyed=competing, now=self._sent_at):
-                yield row
-            self._wake_by(self._wake_ups.renew_at)
-        if query := self.policy.query(self._sent_at):
-            self._at_once = True
-            yield query
+                yield "subscribe", row
+            self.wake_at = min(self.wake_at, self._wake_ups.renew_at)
+        if slots.sharing and (query := self.policy.query(self._sent_at)):
+            yield "policy_query", query
 
     def _reserve_claim(self, now: float) -> Claim | None:
         slots = self.slots
         if len(slots.in_reserve) >= slots.budget.reserve or slots.free_places():
             return None
         if now < (opens_at := self._last_start_at + RESERVE_AFTER_S):
-            self._wake_by(opens_at)
+            self.wake_at = min(self.wake_at, opens_at)
             return None
         candidates = self._competition.reserve_candidates(now=now)
         self._wake_ups.need(map(KIND_OF, candidates))
@@ -237,18 +266,17 @@ class Planner:
         self.slots.claiming_places = places
 
     def _end_claim(self) -> None:
-        self._for_reserve = False
         self.slots.claiming_places = 0
         self._due.end_claim()
 
     def _failed(self) -> None:
-        if isinstance(self._in_flight, Subscribe):
+        if self._stage == "subscribe":
             self._wake_ups.lost()
-        elif not isinstance(self._in_flight, events.PolicyQuery):
+        elif self._stage != "policy_query":
             self._claim_failed = True
         self._in_flight = None
         self._round = iter(())
-        self._at_once = True
+        self._causes.add("failure")
         self._end_claim()
 
     def _replied(self, result: SharedClaim | list[ClaimedJob] | bool | None, now: float) -> list[Command]:
@@ -259,7 +287,7 @@ class Planner:
             return self._claimed(statement, result, now)
         if isinstance(statement, Subscribe):
             self._mark_due(self._wake_ups.stored(statement, sent_at=self._sent_at, now=now))
-        elif isinstance(statement, events.PolicyQuery):
+        elif self._stage == "policy_query":
             self.policy.answered(result=bool(result), now=now)
         return []
 
@@ -284,8 +312,9 @@ class Planner:
         for_slots = self.prefetcher.receive(requests, jobs, by_kind, sent_at=self._sent_at, now=now)
         if started := self._held.add_running(for_slots):
             commands.append(Start(started, self._sent_at, prefetched=False))
-            self._record_starts({job.kind for job in started}, in_reserve=self._for_reserve, now=now)
-        self.policy.claimed(self._competition, now=now)
+            self._record_starts({job.kind for job in started}, in_reserve=self._stage == "reserve", now=now)
+        if self.slots.sharing:
+            self.policy.claimed(self._competition, now=now)
         self._end_claim()
         return commands
 
@@ -295,8 +324,8 @@ class Planner:
         requests = self._competition.record(claim, reply, by_kind, sent_at=self._sent_at, now=now)
         self._completes = claim.completes and len(reply.jobs) == claim.places
         if len(reply.jobs) < (claim.places or 0):
-            self._at_once = True
-        elif not self._for_reserve:
+            self._causes.add("places_left")
+        elif self._stage != "reserve":
             self._wake_ups.record_full(self.policy.watched_kinds(), now=now)
         return requests
 
@@ -322,7 +351,7 @@ class Planner:
     def _relay(self, now: float) -> list[Command]:
         offers = self._wake_ups.offers
         kinds = offers.take_overdue(self.slots.is_full, now=now)
-        self._wake_by(offers.next_relay_at())
+        self.wake_at = min(self.wake_at, offers.next_relay_at())
         commands: list[Command] = [events.Relay(kinds)] if kinds else []
         if self._keyed.intersection(kinds):
             # A job with a key is not due before its admission, which offers it again.
@@ -331,7 +360,7 @@ class Planner:
 
     def _timer_fired(self, now: float) -> None:
         self.wake_at = inf
-        self._at_once = True
+        self._causes.add("timer")
         self._due.recheck(now)
         if now >= self._wake_ups.poll_at:
             self._mark_due(self._wake_ups.poll(now))
@@ -381,7 +410,7 @@ class Planner:
             slots.in_reserve.discard(kind)
             self.prefetcher.record_ends(kind, count, now=now)
             if kind in slots.cpu_bound or kind in slots.allowances:
-                self._at_once = True
+                self._causes.add("scarce_slot")
         self._wake_ups.slots_freed(shares_load=self.policy.shares_load, now=now)
 
     def _wait_began(self, wait: Wait, now: float) -> None:
@@ -425,5 +454,5 @@ class Planner:
             if starts := self.prefetcher.take(kind):
                 commands += starts
                 self._record_starts([kind], in_reserve=False, now=now)
-        self._wake_by(self.prefetcher.next_expiry())
+        self.wake_at = min(self.wake_at, self.prefetcher.next_expiry())
         return commands

@@ -1,6 +1,7 @@
 """The commands, statements and timers that follow each event of the planner. The tests give each reply themselves."""
 
 from math import inf
+from typing import get_args
 
 import pytest
 
@@ -31,7 +32,7 @@ from rota.worker.claiming.events import (
 from rota.worker.claiming.held import Wait
 from rota.worker.claiming.offers import RELAY_S, STANDBY_S
 from rota.worker.claiming.overtaking import ExecShare
-from rota.worker.claiming.planner import BATCH_WAIT_S, COALESCE_S, RESERVE_AFTER_S, Planner
+from rota.worker.claiming.planner import BATCH_WAIT_S, COALESCE_S, NEXT_ROUND, RESERVE_AFTER_S, Cause, Planner
 from rota.worker.claiming.prefetch import WAIT_MAX_S
 from rota.worker.claiming.wake_ups import FIRST_POLL_S, LOAD_AFTER_S, SUBSCRIPTION_S
 from rota.worker.claiming.window import CHECK_AFTER_S
@@ -86,6 +87,10 @@ def row(kinds, no_slot="", *, has_jobs=False):
 
 
 # Rounds
+
+
+def test_each_cause_of_a_round_has_a_row():
+    assert tuple(NEXT_ROUND) == get_args(Cause)
 
 
 def test_claimed_jobs_start_with_the_time_at_which_their_claim_was_sent():
@@ -525,6 +530,16 @@ def test_a_full_worker_checks_for_idle_ones_unless_another_may_take_the_job(hint
     drain(planner, hint, now=1)
     assert not checks or planner.wake_at == 1 + CHECK_AFTER_S
     assert (CheckPrefetch() in drain(planner, TimerFired(), now=1 + CHECK_AFTER_S)) is checks
+
+
+def test_a_worker_whose_tasks_cannot_fill_its_pool_does_not_check():
+    slots = slots_of(KindSettings("a", limit=1), places=2)
+    policy = ByQueue(slots, frozenset("a"), uses_refills=False)
+    policy.resize(concurrency=2, spare=6, start_once=frozenset())
+    planner = Planner(slots, policy=policy, listens=False, prefetch=False)
+    drain(planner, BecameDue("a"))
+    assert drain(planner, TimerFired(), now=1) == []
+    assert planner.wake_at == SUBSCRIPTION_S / 2
 
 
 def checking(**options):

@@ -141,7 +141,8 @@ class Claims(StorePart):
             queues: The worker's queues. At equal priority, an earlier one comes first.
         """
         parameters: dict[str, Any] = {
-            **(self._served if requests else {"queues": queues, "guests": None}),
+            "queues": self.served.queues if requests else queues,
+            "guests": self.served.guests if requests else None,
             **kinds.parameters,
             "request_kinds": [one.kind for one in requests],
             "request_free": [one.free for one in requests],
@@ -162,7 +163,13 @@ class Claims(StorePart):
     async def _look_ahead(self, kind: str, most: int, *, skip: Sequence[str] = ()) -> Prospects:
         """Returns due jobs for which a runner may be free. See look_ahead.sql."""
         rows = await self._sql.fetch(
-            "look_ahead.sql", kind=kind, most=most, tenants_with_line=skip, now=None, **self._served
+            "look_ahead.sql",
+            kind=kind,
+            most=most,
+            tenants_with_line=skip,
+            now=None,
+            queues=self.served.queues,
+            guests=self.served.guests,
         )
         return Prospects(
             job_ids=[row["id"] for row in rows],
@@ -187,7 +194,8 @@ class Claims(StorePart):
             holder=holder,
             ids=ids,
             now=None,
-            **self._served,
+            queues=self.served.queues,
+            guests=self.served.guests,
         )
         return claimed_jobs(rows)
 
@@ -225,8 +233,9 @@ class Claims(StorePart):
             "lowest": null_if_all([request.lowest for request in requests], None),
             "holder": holder,
             "now": now,
+            "queues": self.served.queues,
+            "guests": self.served.guests,
             **cursor_columns(marks),
-            **self._served,
         }
 
     def _shared_parameters(
@@ -245,7 +254,12 @@ class Claims(StorePart):
     ) -> dict[str, int]:
         """Returns the priority of the job that `claim` would take next, for each of these kinds that has one."""
         rows = await self._sql.fetch(
-            "next_priorities.sql", kinds=kinds, now=now, **cursor_columns(marks), **self._served
+            "next_priorities.sql",
+            kinds=kinds,
+            now=now,
+            queues=self.served.queues,
+            guests=self.served.guests,
+            **cursor_columns(marks),
         )
         return dict(rows)
 

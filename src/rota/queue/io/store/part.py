@@ -1,7 +1,5 @@
 """The state that the parts of `Store` share."""
 
-from typing import Any
-
 from rota.io.postgres.database import Database
 from rota.model.ids import Holder
 from rota.queue.conditions import ALL_QUEUES, Served
@@ -35,7 +33,3 @@ class StorePart:
     def streams(self) -> SqlStreams:
         """The items that jobs emit."""
         return SqlStreams(self._sql, self.holder)
-
-    @property
-    def _served(self) -> dict[str, Any]:
-        return {"queues": self.served.queues, "guests": self.served.guests}

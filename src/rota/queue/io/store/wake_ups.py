@@ -53,8 +53,9 @@ class WakeUps(StorePart):
             takes=None if takes is None else list(takes),
             within_s=within_s,
             now=now,
+            queues=self.served.queues,
+            guests=self.served.guests,
             **cursor_columns(marks),
-            **self._served,
         )
         urgent: dict[str, list[int]] = {}
         for kind, priority in zip(row["urgent_kinds"], row["urgent_priorities"], strict=True):
