@@ -81,15 +81,15 @@ class WakeUps(StorePart):
 
     async def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
         """Registers an idle worker, so that enqueueing one of `kinds` notifies. Returns the number of idle workers."""
-        return await self._subscribe(holder, kinds=kinds, seconds=seconds, no_slot=None, has_jobs=False)
+        return await self._subscribe(holder, kinds=kinds, seconds=seconds, no_slot=(), has_jobs=False)
 
     async def _subscribe(
-        self, holder: Holder, *, kinds: Sequence[str], seconds: float, no_slot: Sequence[str] | None, has_jobs: bool
+        self, holder: Holder, *, kinds: Sequence[str], seconds: float, no_slot: Sequence[str], has_jobs: bool
     ) -> int:
         """Like `wait`, for a worker that notifications can name.
 
         Args:
-            no_slot: The kinds for which it cannot be named. With None, notifications of its kinds name no worker.
+            no_slot: The kinds for which it cannot be named.
             has_jobs: Whether workers that run nothing are named first.
         """
         (row,) = await self._sql.fetch(

@@ -20,7 +20,7 @@ WITH clock AS MATERIALIZED (
     :idle_runners((SELECT now FROM clock))
 ), waits AS MATERIALIZED (
     -- A session that requires labels or avoids a runner says nothing about the other jobs of its tenant.
-    SELECT j.job_id, j.caller_id, j.caller_tenant, j.caller_priority, j.is_for_tenant, j.place, j.state, j.counts_backlog,
+    SELECT j.job_id, j.caller_id, j.caller_tenant, j.caller_priority, j.is_for_tenant, j.place, j.state,
            j.required_labels = '{}' AND j.refusing_builds IS NULL
            AND NOT EXISTS (SELECT FROM :"schema".machine_failures WHERE work = j.execution_id) AS is_typical,
            EXISTS (SELECT FROM idle AS c WHERE :would_start(c, j, clock.now)) AS can_start,
@@ -70,8 +70,8 @@ WITH clock AS MATERIALIZED (
                    OR EXISTS (SELECT FROM stuck WHERE place = 'CloudPool')
                       AND (o.tenant IN (SELECT org_id FROM idle)) IS NOT TRUE AS is_like_stuck_jobs
     ) AS job
-    -- Without a gateway that records unserved sessions in this database, the same jobs would be found again and again.
-    WHERE (SELECT bool_and(counts_backlog IS NOT NULL) FROM waits WHERE state = 'queued')
+    -- If the gateway keeps its sessions in another database, the same jobs would be found again and again.
+    WHERE EXISTS (SELECT FROM waits WHERE state = 'queued')
       AND (EXISTS (SELECT FROM idle) OR NOT (SELECT is_awaited FROM pool))
       AND o.state = 'queued' AND o.place = 'worker' AND o.kind = $kind AND o.run_after <= (SELECT now FROM clock)
       AND (job.session_can_start
