@@ -486,7 +486,9 @@ class World(RuleBasedStateMachine):
             self._pass(1.0, self.runners)
         assert all(runner.core.phase is Phase.OPEN for runner in self.runners)
         assert not self.op_requests, "no op request waits forever"
-        held = {Lease(job_id, held.epoch) for runner in self.runners for job_id, held in runner.core.held.items()}
+        held = {
+            Lease(job_id, held.epoch) for runner in self.runners for job_id, held in runner.core._jobs.by_id.items()
+        }
         rows = self.store.rows.values()
         assert {row.lease for row in rows if row.leased} == held
         assert not (held and len(held) < 2 and any(row.state == "queued" for row in rows)), "a slot is free"

@@ -33,6 +33,7 @@ from rota.slots.server.events import (
     Tick,
 )
 from rota.slots.server.policy import Rules
+from tests.unit.slots.run_times import NoRunTimes
 
 NOTICED_S: Final = 20.0
 """How long a half-open link may go undetected: the ping interval plus the pong timeout."""
@@ -138,7 +139,7 @@ class Server:
 
     def __init__(self, fleet: "Fleet", name: str, rules: Rules) -> None:
         self.fleet, self.name = fleet, name
-        self.broker = Broker(rules, RunTimes(learns=fleet.learns))
+        self.broker = Broker(rules, RunTimes() if fleet.learns else NoRunTimes())
         self.links: dict[int, Link] = {}
         self.alive: dict[str, int] = {}  # The commands with live processes, and the number of their start.
         self.killed: set[str] = set()

@@ -16,6 +16,7 @@ from rota.slots.server.state import Call
 from tests.simulation import fleet as fleets
 from tests.simulation import unequal_fleet
 from tests.simulation.checks import InvariantViolation
+from tests.unit.slots.run_times import NoRunTimes
 
 SETTLE_S = 150.0
 """Time after the last call for half-open links to be detected, reconnects to finish and the last HELLO to go out."""
@@ -43,7 +44,7 @@ class Checks:
     def before(self, server: "fleets.Server", event: Any) -> list[Any] | None:
         """Returns the queue order if the event can change the queue only by granting slots, otherwise `None`."""
         broker = server.broker
-        if broker.load.learns:
+        if not isinstance(broker.load, NoRunTimes):
             return None  # the fast reserve lets quick services go earlier
         frees = isinstance(event, CommandEnded | Tick)
         if isinstance(event, MessageReceived) and isinstance(event.message, Decline | Unwant | Cancel | Job):
@@ -72,7 +73,7 @@ class Checks:
             queue = [(call.client.number, call.job_id) for call in expected]
             if grants != queue[: len(grants)]:
                 raise InvariantViolation(f"{server.name} granted {grants}, but the queue was {queue[:8]}")
-        if group.ledger.free and len(group.book) and not broker.draining and not broker.load.learns:
+        if group.ledger.free and len(group.book) and not broker.draining and isinstance(broker.load, NoRunTimes):
             raise InvariantViolation(
                 f"{server.name} has {group.ledger.free} free slots while {len(group.book)} wait, after {event}"
             )

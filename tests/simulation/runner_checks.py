@@ -176,7 +176,7 @@ class Checks:
 
     def opens(self, runner: "fabrics.Runner", job_id: str, assign: messages.Assign) -> None:
         if len(runner.sessions) >= runner.capabilities.slots + sum(
-            held.state.value == "ending" for held in runner.core.held.values()
+            held.state.value == "ending" for held in runner.core._jobs.by_id.values()
         ):
             raise InvariantViolation(f"{runner.name} opens a session over its {runner.capabilities.slots} slots")
         if any(job == job_id for job, _ in runner.sessions):
@@ -234,7 +234,7 @@ class Checks:
     @staticmethod
     def _is_stopping(runner: "fabrics.Runner", job_id: str) -> bool:
         """Returns whether the runner is already stopping the job, as it does first after a suspend."""
-        held = runner.core.held.get(job_id)
+        held = runner.core._jobs.by_id.get(job_id)
         return held is None or held.state.value == "ending"
 
     def gone(self, runner: "fabrics.Runner") -> None:
@@ -299,8 +299,8 @@ class Checks:
     def _all_at_rest(self) -> None:
         fabric = self.fabric
         for runner in fabric.runners.values():
-            if runner.sessions or runner.core.held:
-                raise InvariantViolation(f"{runner.name} still holds {runner.sessions} {runner.core.held}")
+            if runner.sessions or runner.core._jobs.by_id:
+                raise InvariantViolation(f"{runner.name} still holds {runner.sessions} {runner.core._jobs.by_id}")
             if runner.up and runner.core.phase is not Phase.OPEN:
                 raise InvariantViolation(f"{runner.name} is {runner.core.phase}, with nothing in its way")
             if runner.up and not any(link.up and not link.closed_there for link in runner.connections.values()):

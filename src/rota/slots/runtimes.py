@@ -2,7 +2,7 @@
 
 They serve two purposes. They turn a queue position into an estimated wait. And they keep short commands from waiting
 behind long ones: in a waitgroup that several services share, a *fast reserve* of slots is closed to services that are
-slow or have not been measured. If learning is turned off, there is no reserve and no estimate.
+slow or have not been measured.
 """
 
 from collections.abc import Iterable, Mapping
@@ -65,17 +65,11 @@ class RunTimes:
 
     Args:
         known: The result of `data` from before a restart. Invalid entries are skipped.
-        learns: Whether to record run times at all.
-        quick_s: The threshold for a quick service.
     """
 
-    def __init__(
-        self, known: Mapping[str, Any] | None = None, *, learns: bool = True, quick_s: float = QUICK_S
-    ) -> None:
-        self.learns = learns
-        self.quick_s = quick_s
+    def __init__(self, known: Mapping[str, Any] | None = None) -> None:
         self._services: dict[str, ServiceStats] = {}
-        for service, entry in (known or {}).items() if learns else ():
+        for service, entry in (known or {}).items():
             try:
                 stats = msgspec.convert(entry, ServiceStats)
             except msgspec.ValidationError:
@@ -89,7 +83,7 @@ class RunTimes:
 
     def observe(self, service: str, ended_by: str, duration_s: float) -> None:
         """Records a finished run of a service."""
-        if not self.learns or ended_by not in MEASURED:
+        if ended_by not in MEASURED:
             return
         known = self._services.get(service)
         if known is None:
@@ -116,7 +110,7 @@ class RunTimes:
     def quick(self, service: str) -> bool:
         """Returns whether a service has been measured and is quick."""
         known = self._services.get(service)
-        return known is not None and known.runs >= RUNS_MIN and known.mean_s + known.spread_s <= self.quick_s
+        return known is not None and known.runs >= RUNS_MIN and known.mean_s + known.spread_s <= QUICK_S
 
     def measured(self, service: str) -> bool:
         """Returns whether a service has run often enough for its statistics to be trusted."""
@@ -133,7 +127,7 @@ class RunTimes:
             reserve: The waitgroup's reserve.
             in_use: The number of slots that each service holds.
         """
-        if not self.learns or not (reserved := reserve.size):
+        if not (reserved := reserve.size):
             return _NONE
         slow_in_use = sum(count for service, count in in_use.items() if not self.quick(service))
         if slow_in_use < reserve.processes - reserved:

@@ -19,11 +19,11 @@ from rota.slots.messages import (
     encode,
     from_server,
 )
-from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
 from rota.slots.server.stall import ProgressSample
+from tests.unit.slots.run_times import NoRunTimes
 
 WAIT_S = 60.0
 """The timeout for things that should happen immediately, generous enough for a busy machine."""
@@ -126,7 +126,7 @@ async def exec_server(
 ) -> AsyncIterator[tuple[ExecServer, FakeRunner]]:
     """Yields a running exec server and its fake command runner."""
     broker_rules = Rules("box:1", services or {"cut": "cpu"}, {"cpu": processes}, **rules)
-    server = ExecServer(Broker(broker_rules, RunTimes(learns=False)), listen or Listen(), FakeRunner)
+    server = ExecServer(Broker(broker_rules, NoRunTimes()), listen or Listen(), FakeRunner)
     await server.start()
     runner = server.driver.runner
     assert isinstance(runner, FakeRunner)

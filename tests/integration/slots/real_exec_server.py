@@ -6,7 +6,6 @@ from typing import Any
 
 from starlette.applications import Starlette
 
-from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.config import read_exec_config
 from rota.slots.server.io.commands import Commands
@@ -14,6 +13,7 @@ from rota.slots.server.io.legacy import LegacyRoutes
 from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.io.server import ExecServer, Listen
 from rota.slots.server.policy import Rules
+from tests.unit.slots.run_times import NoRunTimes
 
 SERVICES = """
 [waitgroups.all]
@@ -68,7 +68,7 @@ async def real_exec_server(
     legacy = LegacyRoutes()
     kind = OldExecServer if old else ExecServer
     server = kind(
-        Broker(broker_rules, RunTimes(learns=False)),
+        Broker(broker_rules, NoRunTimes()),
         Listen(port=port, token=token, tls_cert=tls[0], tls_key=tls[1]),
         lambda ended, moved: Commands(config.services, ended=ended, moved=moved),
         routes=legacy.routes,

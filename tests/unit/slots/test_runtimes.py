@@ -63,13 +63,6 @@ def test_invalid_saved_entries_are_skipped(broken: Any) -> None:
     assert list(RunTimes({"cut": broken, "mix": good}).data()) == ["mix"]
 
 
-def test_learning_of_run_times_can_be_disabled() -> None:
-    load = RunTimes(learned(cut=[600] * 3).data(), learns=False)
-    load.observe("cut", "exit", 1.0)
-    assert load.data() == {}
-    assert load.closed(Reserve(frozenset({"cut", "mix"}), 8), {"cut": 8}) == frozenset()
-
-
 RESERVE = Reserve(frozenset({"cut", "mix", "new"}), 8)
 
 

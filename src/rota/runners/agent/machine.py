@@ -125,11 +125,6 @@ class Agent:
         """The state of the connection."""
         return self._outbox.phase
 
-    @property
-    def held(self) -> Mapping[str, HeldJob]:
-        """The jobs that this runner holds, by ID."""
-        return self._jobs.by_id
-
     def handle(self, event: Event, now: float, wall: float) -> list[Command]:
         """Handles one event and returns the commands to execute, in order.
 

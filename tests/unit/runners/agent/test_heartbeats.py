@@ -26,11 +26,11 @@ from tests.unit.runners.agent.harness import (
 def test_a_duplicated_heartbeat_reply_counts_once() -> None:
     harness = with_job()
     harness.wait(31)  # three heartbeats are unanswered
-    deadline = harness.core.held[JOB].deadline
+    deadline = harness.core._jobs.by_id[JOB].deadline
     answer = messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=True),))
     for _ in range(3):
         harness(events.Received(harness.link, Frame("same", answer)))
-    assert harness.core.held[JOB].deadline == deadline, "the first heartbeat did not list the job"
+    assert harness.core._jobs.by_id[JOB].deadline == deadline, "the first heartbeat did not list the job"
 
 
 @pytest.mark.parametrize(("requested_s", "every_s"), [(15, 15), (5, 5), (60, 15), (0, 1)])

@@ -68,7 +68,7 @@ def test_a_sleep_beyond_the_lease_stops_the_job_which_is_not_listed(state, worki
     (heartbeat,) = of_type(messages.RunnerHeartbeat, sent(harness.receive(WELCOME)))
     assert heartbeat.running == ()
     assert [type(message) for message in sent(harness(events.SessionEnded(JOB, 1)))] == [messages.Ready]
-    assert harness.core.held == {}
+    assert harness.core._jobs.by_id == {}
 
 
 @pytest.mark.parametrize("state", [accepted, unanswered_later])
@@ -202,7 +202,7 @@ def test_close_ends_the_session_and_is_reported_until_acknowledged() -> None:
     commands = harness.receive(msgspec.structs.replace(WELCOME, resumed=resumed))
     assert [type(message).__name__ for message in sent(commands)][:2] == ["OpResponse", "Complete"]
     harness.receive(messages.GatewayHeartbeat(server_time="x", leases=(LeaseAnswer(job_id=JOB, ok=False),)))
-    assert harness.core.held == {}
+    assert harness.core._jobs.by_id == {}
 
 
 def test_a_cancel_stops_the_session_and_is_acknowledged() -> None:
@@ -261,16 +261,16 @@ def test_events_of_an_earlier_epoch_do_not_affect_the_job():
     assert harness(events.SessionFailed(JOB, 1, "disk_full", "no space")) == []
     harness(events.SessionFailed(JOB, 2, "disk_full", "no space"))
     assert harness(events.SessionEnded(JOB, 1)) == []
-    assert (harness.core.held[JOB].state, harness.core.free_slots) == (State.ENDING, 0)
+    assert (harness.core._jobs.by_id[JOB].state, harness.core.free_slots) == (State.ENDING, 0)
 
 
 def test_a_job_that_has_ended_is_accepted_again_under_a_new_epoch():
     harness = with_job()
     harness.request_op(op="close")
     harness(events.SessionEnded(JOB, 1))
-    assert harness.core.held[JOB].state is State.DONE
+    assert harness.core._jobs.by_id[JOB].state is State.DONE
     assert [accept.lease_epoch for accept in of_type(messages.Accept, sent(harness.assign(lease_epoch=2)))] == [2]
-    assert harness.core.held[JOB].state is State.RUNNING
+    assert harness.core._jobs.by_id[JOB].state is State.RUNNING
 
 
 def test_a_cancel_that_crosses_a_close_keeps_the_outcome():

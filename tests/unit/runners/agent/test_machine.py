@@ -129,7 +129,7 @@ def test_connect_timeouts_shrink_while_a_lease_is_running_out() -> None:
     for dials in range(1, 4):
         while harness.core.phase is not Phase.DIALLING:
             harness.wait(0.1)
-        assert harness.core.held[JOB].deadline > harness.now, f"dial {dials} is within the lease"
+        assert harness.core._jobs.by_id[JOB].deadline > harness.now, f"dial {dials} is within the lease"
         harness.wait(10)  # the attempt gets no response
 
 

@@ -116,7 +116,7 @@ def test_a_large_result_is_sent_only_if_it_fits_into_a_frame(result, code):
 def test_a_request_for_another_job_or_session_is_ignored():
     harness = with_job()
     request = messages.OpRequest(op_id="op-1", op="stat", args={"path": "a"}, timeout_sec=30)
-    assert harness.receive(request, job_id=OTHER, session_id=harness.core.held[JOB].session_id) == []
+    assert harness.receive(request, job_id=OTHER, session_id=harness.core._jobs.by_id[JOB].session_id) == []
     assert harness.receive(request, job_id=JOB, session_id=OTHER) == []
 
 

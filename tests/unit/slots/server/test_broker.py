@@ -42,6 +42,7 @@ from rota.slots.server.events import (
     Tick,
 )
 from rota.slots.server.policy import Rules
+from tests.unit.slots.run_times import NoRunTimes
 
 
 class Harness:
@@ -49,7 +50,7 @@ class Harness:
 
     def __init__(self, processes: int = 1, *, load: RunTimes | None = None, clients: int = 2, **rules: Any) -> None:
         services = rules.pop("services", {"cut": "cpu", "mix": "cpu"})
-        self.broker = Broker(Rules("box:1", services, {"cpu": processes}, **rules), load or RunTimes(learns=False))
+        self.broker = Broker(Rules("box:1", services, {"cpu": processes}, **rules), load or NoRunTimes())
         self.now = 100.0
         self.received: dict[int, list[Any]] = {}
         self.offers: list[tuple[int, str]] = []  # All offers, in order.

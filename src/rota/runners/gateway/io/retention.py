@@ -46,12 +46,12 @@ class Retention(GatewayTables):
             self._facts_at = lease_clock() + FACTS_EVERY_S
             await Chunks(size_max=batch).delete(lambda limit: self.prune_facts(limit=limit))
 
-    async def tidy(self, *, nonce_s: float = NONCE_S, limit: int = BATCH, now: datetime | None = None) -> int:
+    async def tidy(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
         """Deletes up to `limit` old nonces and returns their number.
 
         Also deletes expired pairing codes, rejections and pool secrets, and stale replicas, of which there are few.
         """
-        return await self._removed("tidy.sql", nonce_s, limit, now)
+        return await self._removed("tidy.sql", NONCE_S, limit, now)
 
     async def prune_jobs(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
         """Deletes up to `limit` ended runner jobs and returns their number."""

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from rota.slots.messages import Done, Error, Job, Offer, Queued, Receipt, ServerMessage, Want, Work
-from rota.slots.runtimes import RunTimes
 from rota.slots.server.broker import Broker
 from rota.slots.server.io.driver import BrokerDriver
 from rota.slots.server.io.metrics import ExecServerMetrics
 from rota.slots.server.policy import Rules
+from tests.unit.slots.run_times import NoRunTimes
 
 PROCESSES = 3
 CUTS = 1000
@@ -93,7 +93,7 @@ class FlakyClient:
 
 
 def driver_of(**rules: Any) -> tuple[Broker, BrokerDriver, FakeCommands]:
-    broker = Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": PROCESSES}, **rules), RunTimes(learns=False))
+    broker = Broker(Rules("box:1", {"cut": "cpu"}, {"cpu": PROCESSES}, **rules), NoRunTimes())
     driver = BrokerDriver(broker, FakeCommands, ExecServerMetrics(broker))
     commands = driver.runner
     assert isinstance(commands, FakeCommands)
