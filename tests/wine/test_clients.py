@@ -228,9 +228,9 @@ def test_jobs_are_added_inspected_and_changed(windows, database, psql):
         state_is(blocking, "failed")
         windows.rota(f"jobs skip {blocking}")
         windows.rota("limit echo --worker-limit 2")
-        assert has(windows.read("passes list"), "nightly")
+        assert has(windows.read("schedules list"), "nightly")
         for action in ("pause", "resume", "run"):
-            windows.rota(f"passes {action} nightly")
+            windows.rota(f"schedules {action} nightly")
     assert windows.run(f"probe live http://127.0.0.1:{port}").status == 1
 
     windows.rota(f"""jobs correct {failing} '{{"text": "other"}}'""")
