@@ -1,6 +1,5 @@
 """Reads the text files that people edit, with the same result however an editor saved them."""
 
-import codecs
 import json
 import os
 import re
@@ -11,13 +10,6 @@ lazy import tomllib
 FILE_BYTES_MAX: Final = 16 * 1024**2
 TOML_DEPTH_MAX: Final = 32
 
-# The mark of UTF-32 LE begins with that of UTF-16 LE, so it comes first.
-_BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 _TOML_STRING_OR_COMMENT: Final = re.compile(
     r'"""(?:[^\\]|\\.)*?(?:"{3,5}|\\?\Z)'
     r"|'''.*?(?:'{3,5}|\Z)"
@@ -91,17 +83,6 @@ def parse_toml(text: str) -> dict[str, Any]:
         raise TextFileError(message if len(message) <= 160 else f"{message[:100]}…{message[-40:]}") from None
     except ValueError:
         raise TextFileError("a number has more than the limit of 4,300 digits") from None
-
-
-def encoding_of(data: bytes) -> str:
-    """Returns the encoding of text that begins with these bytes. Four are enough."""
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            return encoding
-    # Without a mark, UTF-16 is detected by its first character, which is ASCII in every format that Rota reads.
-    if len(data) >= 2 and (data[0] == 0) != (data[1] == 0):
-        return "utf-16-be" if data[0] == 0 else "utf-16-le"
-    return "utf-8"
 
 
 def _lookalike(text: str, message: str) -> str:
