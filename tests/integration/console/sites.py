@@ -80,7 +80,7 @@ class Site:
     async def _session(self, role, tenant, payloads):
         key = role, tenant, payloads
         if key not in self._sessions:
-            database = await self.accounts_app.database()
+            database = await self.accounts_app._database()
             name = f"{role}{len(self._sessions) + 1}"
             account = await Accounts(database).add(name, password=None, role=role, tenant=tenant, payloads=payloads)
             self._sessions[key] = "rota_session", await Sessions(database).open(account)

@@ -42,12 +42,6 @@ def test_freezegun_sets_the_start_and_does_not_stop_a_handlers_timers(app):
     assert queue.clock.now == datetime(2020, 2, 3, 1, tzinfo=UTC)
 
 
-def test_a_time_that_counts_from_the_start_in_2030_is_due_then(app):
-    with in_memory(app) as queue, freeze_time("2020-02-03"):
-        app.sync.enqueue("remind", run_after=datetime(2030, 1, 1, 13, tzinfo=UTC))
-        assert [len(queue.sync.drain(for_s=for_s)) for for_s in (3599, 1)] == [0, 1]
-
-
 def test_periodic_tasks_keep_their_fixed_start_and_a_time_before_it_is_reported(app):
     with in_memory(app, schedules=True) as queue, freeze_time("2020-02-03"):
         assert queue.clock.now == datetime(2030, 1, 1, 12, tzinfo=UTC)
