@@ -134,7 +134,7 @@ CREATE UNLOGGED TABLE :"schema".gateways (
     address               text        NOT NULL,
     seen_at               timestamptz NOT NULL,
     housekeeping_failures jsonb,  -- as in servers
-    lists_runners         boolean     NOT NULL DEFAULT false,  -- its release fills runner_connections
+    lists_runners         boolean     NOT NULL DEFAULT false,  -- unused: see previous_release.sql
     CONSTRAINT gateways_pkey PRIMARY KEY (instance)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);
 
