@@ -66,7 +66,7 @@ async def test_the_database_is_never_used() -> None:
 
     with in_memory(app) as queue:
         await app.enqueue(work)
-        with pytest.raises(SettingsError, match=r"app\._use_queue"):
+        with pytest.raises(SettingsError, match="no database while its queue is in memory"):
             await app._store()
         with pytest.raises(SettingsError, match=r"queue\.drain"):
             app.worker()
