@@ -28,26 +28,33 @@ LEASE_ALL = (
 NO_CURSORS = dict.fromkeys(["cursors", "cursor_priorities", "cursor_run_afters", "cursor_ids", "cursor_ages"], "'{{}}'")
 WORKER = NO_CURSORS | {"kinds": "ARRAY['k', 'l']", "holder": "'h'", "queues": "ARRAY['q']", "guests": "ARRAY['l']"}
 CLAIM = WORKER | {"free": "ARRAY[{n}, 1]", "lease_s": "ARRAY[300.0, 300.0]", "max_tries": "ARRAY[3, 3]"}
+LEASES = {"ids": "{ids}", "epochs": "{ones}", "holder": "'nobody'"}
 ARGUMENTS = {
     "claim": CLAIM | {"lowest": "ARRAY[NULL, 1]"},
     "claim_shared": CLAIM | {"limited_kinds": "'{{}}'", "places": "{n}", "in_order": "false"},
     "admit": "NULL",
     "expire": "NULL",
-    "renew": "{ids}, {ones}, {floats}, {nulls}::jsonb[], NULL, 'nobody', NULL",
+    "renew": LEASES | {"lease_s": "{floats}", "progress": "{nulls}::jsonb[]"},
     "finish": "{ids}, {ones}, NULL, {nulls}::text[], {nulls}::jsonb[], NULL, NULL, NULL, 'nobody', "
     "NULL, NULL, NULL, NULL, NULL, NULL, NULL",
     "finish_one": f"{ID % 1}, 1, 'done', NULL, NULL, NULL, false, NULL, NULL, 'nobody', NULL",
     "hold": "{ids}, {ones}, 'nobody'",
     "hold_one": f"{ID % 1}, 1, 'nobody'",
     "held_rows": "{ids}",
-    "release": "{ids}, {ones}, NULL, {floats}, {nulls}::text[], NULL, NULL, NULL, NULL, 100, 'nobody', "
-    "NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, false",
+    "release": LEASES | {"waits_s": "{floats}", "reasons": "{nulls}", "tries_kept": "100", "had_duplicate": "false"},
     "add_steps": "'[]', 'h', NULL",
     "watch_steps": "{ids}, {ones}, {nulls}, true",
     "blocking_jobs": "{ids}, ARRAY['k']",
     "cancel": "{ids}, 'reason', NULL, false",
     "disown": "'h', {ids}, now(), NULL, NULL",
-    "sweep": "{n}, 30.0, NULL, NULL, ARRAY['k'], ARRAY['k'], 6.0, false",
+    "sweep": {
+        "limit": "{n}",
+        "grace_s": "30.0",
+        "takes": "ARRAY['k']",
+        "strict": "ARRAY['k']",
+        "outage_grace_s": "6.0",
+        "had_duplicate": "false",
+    },
     "poll": WORKER
     | {"full_kinds": "ARRAY['k']", "full_lowest": "ARRAY[-1]", "full_running": "ARRAY[10]"}
     | {"grace_s": "30.0", "takes": "ARRAY['k']", "within_s": "60.0"},

@@ -21,7 +21,7 @@ from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release, State
 from rota.queue.steps import NEVER, Failed, Rejected, Sleep, Succeeded, Wait
 from tests.conformance.queues import empty
-from tests.statements import run_on
+from tests.statements import arguments, number_of, run_on
 
 HOLDER = Holder("here:1:aa")
 LEASE_S = 3600.0
@@ -230,9 +230,9 @@ async def test_a_write_that_began_before_its_lease_ended_records_nothing(scene, 
     gate, writer = await scene.connect(), await scene.connect()
     await gate.execute("SELECT pg_advisory_lock(1)")
     # The statement takes its snapshot, and then waits before it reads the job.
-    names = "CAST($3 AS text[])"
+    names = f"CAST({number_of('record_steps.sql', 'names')} AS text[])"
     text = queue_sql("record_steps.sql", "rota").replace(names, f"(SELECT {names} FROM pg_advisory_xact_lock(1))")
-    args = record_parameters([Succeeded(scene.lease, "a", 1, "1")], holder=HOLDER)
+    args = arguments("record_steps.sql", **record_parameters([Succeeded(scene.lease, "a", 1, "1")], holder=HOLDER))
     writing = await scene.blocked(writer.fetch(text, *args))
     if renewed:
         await scene.store.renew([Renewal(scene.lease, LEASE_S, None)])

@@ -8,6 +8,7 @@ import pytest
 
 from rota.queue.io.statements import queue_sql
 from tests.integration.scaling import test_demand_function
+from tests.statements import arguments
 
 queue = test_demand_function.queue
 TASKS = {f"task{number}": 10 for number in range(100)}
@@ -21,8 +22,11 @@ def register(queue, kinds, *, holder="web:1:aa", role="all", **facts):
     declared = {kind: {"roles": role.split(", "), "limits": {}} for kind in kinds}
     psycopg.RawCursor(queue.conn).execute(
         queue_sql("serve.sql", "rota"),
-        (holder, "web", 1, "", role, "", json.dumps(kinds), "{}", "{}", False, "{}", 600, json.dumps(facts),
-         json.dumps(declared), None, None, []),
+        arguments(
+            "serve.sql", holder=holder, host="web", pid=1, version="", role=role, settings_digest="",
+            kinds=json.dumps(kinds), running="{}", passes="{}", draining=False, limits="{}", stale_s=600,
+            facts=json.dumps(facts), declared=json.dumps(declared), uncompared_settings=[],
+        ),
     )  # fmt: skip
 
 
@@ -84,6 +88,6 @@ def test_it_needs_only_usage_of_the_schema_and_refuses_invalid_arguments(queue):
     queue.add("mail")
     queue.conn.execute("GRANT USAGE ON SCHEMA rota TO pg_monitor; SET ROLE pg_monitor")
     assert needed(queue) == 1
-    for arguments in ("cap => 0", "'Media'", "''"):
+    for invalid in ("cap => 0", "'Media'", "''"):
         with pytest.raises(psycopg.errors.InvalidParameterValue):
-            needed(queue, arguments)
+            needed(queue, invalid)

@@ -141,8 +141,10 @@ async def test_simultaneous_claims_take_one_delivery_of_a_paced_target(app, pace
     await sql(app, EMIT_MANY, 200)
     await sql(app, f"UPDATE rota.webhook_targets SET {pace}")
     statements = Statements(await app._database(), SQL)
-    claim = "claim_deliveries.sql", [str(target.id)], [target.id], [9], 600, 12, "holder", "lost", [3]
-    assert sum(map(len, await asyncio.gather(*(statements.fetch(*claim) for _ in range(12))))) == 1
+    share = {"targets": [str(target.id)], "target_ids": [target.id], "most": [9], "lanes": [3]}
+    terms = {"lease_s": 600, "max_tries": 12, "holder": "holder", "lost_error": "lost"}
+    claims = [statements.fetch("claim_deliveries.sql", **share, **terms) for _ in range(12)]
+    assert sum(map(len, await asyncio.gather(*claims))) == 1
 
 
 @pytest.mark.soak

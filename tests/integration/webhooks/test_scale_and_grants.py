@@ -28,15 +28,18 @@ async def test_no_statement_reads_the_backlog_of_a_target(app, planned):
     async def rows_read():
         [(delivery, job, now)] = await sql(app, "SELECT id, job_id, now() FROM rota.webhook_event_deliveries LIMIT 1")
         tried = [delivery], [job], [now], ["delivered"], [0.1], [200], [None], [None], [small.id]
+        shares = {"targets": list(map(str, ids)), "target_ids": ids, "most": [2, 2], "lanes": [1, 1]}
+        terms = {"lease_s": 35, "max_tries": 12, "holder": "holder", "lost_error": "lost"}
+        search = {"tenant": None, "states": ["pending"], "before_event": LAST_ID, "before_id": LAST_ID, "limit": 5}
         calls = [
             ("due_targets.sql", None, 1000),
-            ("claim_deliveries.sql", list(map(str, ids)), ids, [2, 2], 35, 12, "holder", "lost", [1, 1]),
+            ("claim_deliveries.sql", shares | terms),
             ("record_tries.sql", *tried),
             ("first_failures.sql", [delivery], [job], [now]),
             ("lock_standings.sql", ids),
-            ("find_deliveries.sql", None, "a", big.id, None, ["pending"], LAST_ID, LAST_ID, 5),
+            ("find_deliveries.sql", search | {"event_id": None, "event_type": "a", "target_id": big.id}),
             *(
-                ("find_deliveries.sql", event_id, type, None, None, ["pending"], LAST_ID, LAST_ID, 5)
+                ("find_deliveries.sql", search | {"event_id": event_id, "event_type": type, "target_id": None})
                 for event_id, type in [(None, "a"), (None, "b"), (None, "c"), (delivery, None)]
             ),
             ("page_deliveries.sql", small.id, states, LAST_ID, 5),
@@ -55,9 +58,10 @@ async def test_no_statement_reads_the_backlog_of_a_target(app, planned):
         ]
         read = []
         for name, *args in calls:
+            named = args.pop() if isinstance(args[-1], dict) else {}
             async with statements.database.transaction() as conn:
                 before = await conn.fetchval(ROWS_READ)
-                await statements.fetch(name, *args, conn=conn)
+                await statements.fetch(name, *args, conn=conn, **named)
                 read.append((name, await conn.fetchval(ROWS_READ) - before))
         return read
 

@@ -18,6 +18,7 @@ from tests.integration.worker import flow_program, test_finish_with
 from tests.integration.worker.test_finish_with import HOLDER, FakeHost, block, committed, insert, lease_on
 from tests.integration.worker.test_flow import data, kinds
 from tests.integration.worker.test_worker import made_bench, working
+from tests.statements import arguments
 
 caller, shared_dsn = test_finish_with.caller, test_finish_with.shared_dsn
 LATER = datetime.now(UTC) + timedelta(days=1)
@@ -42,7 +43,9 @@ async def old_snapshot(bench, lease, isolation="repeatable_read"):
     try:
         async with conn.transaction(isolation=isolation):
             await conn.execute("INSERT INTO data VALUES ('long')")
-            renewal = [lease.job_id], [lease.epoch], [300.0], ["50"], None, HOLDER, None
+            renewal = arguments(
+                "renew.sql", ids=[lease.job_id], epochs=[lease.epoch], lease_s=[300.0], progress=["50"], holder=HOLDER
+            )
             assert await bench.conn.fetchval(queue_sql("renew.sql", "rota"), *renewal, column=1) is False
             yield conn
     finally:
@@ -118,7 +121,12 @@ async def test_nothing_overrules_the_success_of_a_worker_that_dies_after_the_com
     for overrule in (
         lambda: bench.store.release([Release(lease)]),
         lambda: bench.store.finish([Finish(lease, Outcome.FAILED)]),
-        lambda: bench.conn.fetch(queue_sql("sweep.sql", "rota"), 9, 1.0, None, LATER, None, [], 0.0, False),
+        lambda: bench.conn.fetch(
+            queue_sql("sweep.sql", "rota"),
+            *arguments(
+                "sweep.sql", limit=9, grace_s=1.0, now=LATER, strict=[], outage_grace_s=0.0, had_duplicate=False
+            ),
+        ),
     ):
         with pytest.raises(Exception, match="tries_pkey"):
             await overrule()

@@ -24,8 +24,10 @@ async def write_spawns(
     stored: dict[int, Any] = {}
     for group in filter(None, groups):
         spawns = [writes[index] for index in group]
-        children = many_jobs([spawn.job for spawn in spawns], now=now)
-        rows = await sql.fetch("write_spawns.sql", *_step_columns(spawns), holder, *children, *turn_columns(spawns))
+        children, payloads, _ = many_jobs([spawn.job for spawn in spawns])
+        rows = await sql.fetch(
+            "write_spawns.sql", **_step_columns(spawns), children=children, payloads=payloads, holder=holder, now=now
+        )
         stored |= {group[row[0] - 1]: row for row in rows}
     return stored
 
@@ -35,7 +37,7 @@ async def write_joins(
 ) -> dict[int, Any]:
     """Starts or ends joins, which are in the order of their jobs' ids. The result is that of `write_spawns`."""
     jobs = [_array_text(write.jobs) for write in writes]
-    rows = await sql.fetch("write_joins.sql", *_step_columns(writes), holder, now, jobs, *turn_columns(writes))
+    rows = await sql.fetch("write_joins.sql", **_step_columns(writes), joined=jobs, holder=holder, now=now)
     return {row[0] - 1: row for row in rows}
 
 
@@ -56,18 +58,19 @@ def _dependency(awaited_id: JobId, kind: str, state: str | None, *rest: Any) -> 
     return Dependency(awaited_id, kind, None if state is None else STATES[state], *rest)
 
 
-def turn_columns(writes: Sequence[StepWrite]) -> tuple[list[int | None], list[int | None]]:
+def turn_columns(writes: Sequence[StepWrite]) -> dict[str, Any]:
     """Returns the two parameters that a statement passes to the function `order_step`."""
-    return [write.turn for write in writes], [write.after_turn for write in writes]
+    return {"turns": [write.turn for write in writes], "after_turns": [write.after_turn for write in writes]}
 
 
-def _step_columns(writes: Sequence[Spawn | Join]) -> tuple[list[Any], ...]:
-    return (
-        [write.lease.job_id for write in writes],
-        [write.lease.epoch for write in writes],
-        [write.name for write in writes],
-        [write.number for write in writes],
-    )
+def _step_columns(writes: Sequence[Spawn | Join]) -> dict[str, Any]:
+    return {
+        "ids": [write.lease.job_id for write in writes],
+        "epochs": [write.lease.epoch for write in writes],
+        "names": [write.name for write in writes],
+        "numbers": [write.number for write in writes],
+        **turn_columns(writes),
+    }
 
 
 def _array_text(ids: Iterable[JobId]) -> str:

@@ -16,7 +16,14 @@ async def set_override(database: Database, kind: str, limits: Override, *, set_b
     """Replaces a kind's override. With `merge`, a limit that is None keeps the value that an operator set before."""
     rate = limits.rate
     await queue_statements(database).fetch(
-        "set_override.sql", kind, limits.fleet, rate and rate.count, rate and rate.per_s, set_by, merge, limits.worker
+        "set_override.sql",
+        kind=kind,
+        worker_limit=limits.worker,
+        fleet_limit=limits.fleet,
+        rate_count=rate and rate.count,
+        rate_window_s=rate and rate.per_s,
+        set_by=set_by,
+        merge=merge,
     )
 
 

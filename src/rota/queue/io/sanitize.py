@@ -44,7 +44,17 @@ async def sanitize(database: Database, name: str, *, force: bool) -> Sanitized:
         await conn.execute(f"TRUNCATE {emptied}")
         ((stored, kinds),) = await sql.fetch("pause_copied_schedules.sql", conn=conn)
         for scope, paused in [("all", ""), *(("kind", kind) for kind in kinds)]:
-            await sql.fetch("pause.sql", scope, paused, NOTE, current_actor(), None, None, None, conn=conn)
+            await sql.fetch(
+                "pause.sql",
+                scope=scope,
+                name=paused,
+                note=NOTE,
+                paused_by=current_actor(),
+                for_s=None,
+                by_job=None,
+                now=None,
+                conn=conn,
+            )
         await conn.execute(f'INSERT INTO "{target.schema}".sanitized_copy DEFAULT VALUES')
     return Sanitized(stored, kinds)
 

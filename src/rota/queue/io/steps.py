@@ -168,14 +168,14 @@ class SqlSteps:
     async def _begin(self, writes: Sequence[Begin], now: datetime | None) -> list[Step | Rejected]:
         rows = await self._sql.fetch(
             "begin_steps.sql",
-            [write.lease.job_id for write in writes],
-            [write.lease.epoch for write in writes],
-            [write.name for write in writes],
-            [write.number for write in writes],
-            [write.after_turn for write in writes],
-            [write.missed_turn for write in writes],
-            self._holder,
-            now,
+            ids=[write.lease.job_id for write in writes],
+            epochs=[write.lease.epoch for write in writes],
+            names=[write.name for write in writes],
+            numbers=[write.number for write in writes],
+            after_turns=[write.after_turn for write in writes],
+            missed_turns=[write.missed_turn for write in writes],
+            holder=self._holder,
+            now=now,
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
@@ -191,7 +191,7 @@ class SqlSteps:
     async def _record(self, writes: Sequence[Succeeded | Failed], now: datetime | None) -> list[Step | Rejected]:
         stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
         unchanged: list[int] = []
-        for row in await self._sql.fetch("record_steps.sql", *record_parameters(writes, holder=self._holder, now=now)):
+        for row in await self._sql.fetch("record_steps.sql", **record_parameters(writes, holder=self._holder, now=now)):
             position = row[0] - 1
             if row[1] is None:
                 unchanged.append(position)
@@ -207,16 +207,18 @@ class SqlSteps:
     async def _write_waits(self, writes: Sequence[Sleep | Wait], now: datetime | None) -> list[Step | Rejected]:
         rows = await self._sql.fetch(
             "write_waits.sql",
-            [write.lease.job_id for write in writes],
-            [write.lease.epoch for write in writes],
-            [write.name for write in writes],
-            [write.number for write in writes],
-            [StepType.SLEEP if isinstance(write, Sleep) else StepType.WAIT for write in writes],
-            [_bounded(write.duration_s or 0.0 if isinstance(write, Sleep) else write.timeout_s) for write in writes],
-            [_until(write) for write in writes],
-            self._holder,
-            now,
-            *turn_columns(writes),
+            ids=[write.lease.job_id for write in writes],
+            epochs=[write.lease.epoch for write in writes],
+            names=[write.name for write in writes],
+            numbers=[write.number for write in writes],
+            types=[StepType.SLEEP if isinstance(write, Sleep) else StepType.WAIT for write in writes],
+            due_in_s=[
+                _bounded(write.duration_s or 0.0 if isinstance(write, Sleep) else write.timeout_s) for write in writes
+            ],
+            due_at=[_until(write) for write in writes],
+            holder=self._holder,
+            now=now,
+            **turn_columns(writes),
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
@@ -229,15 +231,15 @@ class SqlSteps:
     async def _order(self, writes: Sequence[Order], now: datetime | None) -> list[Step | Rejected]:
         rows = await self._sql.fetch(
             "order_steps.sql",
-            [write.lease.job_id for write in writes],
-            [write.lease.epoch for write in writes],
-            [write.name for write in writes],
-            [write.number for write in writes],
-            [write.called for write in writes],
-            *turn_columns(writes),
-            [write.abandoned for write in writes],
-            self._holder,
-            now,
+            ids=[write.lease.job_id for write in writes],
+            epochs=[write.lease.epoch for write in writes],
+            names=[write.name for write in writes],
+            numbers=[write.number for write in writes],
+            types=[write.called for write in writes],
+            **turn_columns(writes),
+            abandoned=[write.abandoned for write in writes],
+            holder=self._holder,
+            now=now,
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
@@ -247,29 +249,29 @@ class SqlSteps:
         ordered = [writes[index] for index in order]
         rows = await self._sql.fetch(
             "write_receives.sql",
-            [write.lease.job_id for write in ordered],
-            [write.lease.epoch for write in ordered],
-            [write.name for write in ordered],
-            [write.number for write in ordered],
-            [write.topic for write in ordered],
-            [_bounded(write.timeout_s) for write in ordered],
-            *turn_columns(ordered),
-            self._holder,
-            now,
+            ids=[write.lease.job_id for write in ordered],
+            epochs=[write.lease.epoch for write in ordered],
+            names=[write.name for write in ordered],
+            numbers=[write.number for write in ordered],
+            topics=[write.topic for write in ordered],
+            timeouts_s=[_bounded(write.timeout_s) for write in ordered],
+            **turn_columns(ordered),
+            holder=self._holder,
+            now=now,
         )
         return _in_order({order[row[0] - 1]: row for row in rows}, len(writes))
 
     async def _discard(self, writes: Sequence[Discard], now: datetime | None) -> list[Step | Rejected]:
         rows = await self._sql.fetch(
             "discard_values.sql",
-            [write.lease.job_id for write in writes],
-            [write.lease.epoch for write in writes],
-            [write.name for write in writes],
-            [write.tries for write in writes],
-            [write.error for write in writes],
-            [_bounded(write.timeout_s) for write in writes],
-            self._holder,
-            now,
+            ids=[write.lease.job_id for write in writes],
+            epochs=[write.lease.epoch for write in writes],
+            names=[write.name for write in writes],
+            tries=[write.tries for write in writes],
+            errors=[write.error for write in writes],
+            timeouts_s=[_bounded(write.timeout_s) for write in writes],
+            holder=self._holder,
+            now=now,
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
@@ -296,15 +298,15 @@ class SqlSteps:
     async def _interrupt(self, writes: Sequence[Interrupt], now: datetime | None) -> list[Step | Rejected]:
         rows = await self._sql.fetch(
             "write_cancelled.sql",
-            [write.lease.job_id for write in writes],
-            [write.lease.epoch for write in writes],
-            [write.name for write in writes],
-            [write.number for write in writes],
-            [write.called for write in writes],
-            [write.reason for write in writes],
-            *turn_columns(writes),
-            self._holder,
-            now,
+            ids=[write.lease.job_id for write in writes],
+            epochs=[write.lease.epoch for write in writes],
+            names=[write.name for write in writes],
+            numbers=[write.number for write in writes],
+            types=[write.called for write in writes],
+            reasons=[write.reason for write in writes],
+            **turn_columns(writes),
+            holder=self._holder,
+            now=now,
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
@@ -404,37 +406,34 @@ def _until(write: Sleep | Wait) -> datetime | None:
 
 def record_parameters(
     writes: Sequence[Succeeded | Failed], *, holder: Holder | None, now: datetime | None = None
-) -> tuple[Any, ...]:
+) -> dict[str, Any]:
     """Returns the parameters of record_steps.sql."""
-    failures: tuple[Any, ...] = (None, None, None)
-    end_reasons = None
-    results = [write.result for write in writes]
     xacts = [write.xact if isinstance(write, Succeeded) else None for write in writes]
     notes = [write.notes if isinstance(write, Succeeded) else None for write in writes]
+    failures: dict[str, Any] = dict.fromkeys(["error_classes", "errors", "retry_in_s", "end_reasons"])
     if Failed in map(type, writes):
-        failures = (
-            [write.error_class if isinstance(write, Failed) else None for write in writes],
-            [write.error if isinstance(write, Failed) else None for write in writes],
-            [_bounded(write.retry_in_s) if isinstance(write, Failed) else None for write in writes],
-        )
-        end_reasons = [write.end_reason.value if isinstance(write, Failed) else None for write in writes]
-    return (
-        [str(write.lease.job_id) for write in writes],
-        [write.lease.epoch for write in writes],
-        [write.name for write in writes],
-        [write.number for write in writes],
-        [write.tries for write in writes],
-        [write.ran_s for write in writes],
-        results,
-        *failures,
-        holder,
-        now,
-        *turn_columns(writes),
-        xacts if any(xacts) else None,
-        notes if any(notes) else None,
-        [write.missed_turn or 0 for write in writes],
-        end_reasons,
-    )
+        failures = {
+            "error_classes": [write.error_class if isinstance(write, Failed) else None for write in writes],
+            "errors": [write.error if isinstance(write, Failed) else None for write in writes],
+            "retry_in_s": [_bounded(write.retry_in_s) if isinstance(write, Failed) else None for write in writes],
+            "end_reasons": [write.end_reason.value if isinstance(write, Failed) else None for write in writes],
+        }
+    return {
+        "ids": [str(write.lease.job_id) for write in writes],
+        "epochs": [write.lease.epoch for write in writes],
+        "names": [write.name for write in writes],
+        "numbers": [write.number for write in writes],
+        "tries": [write.tries for write in writes],
+        "ran_s": [write.ran_s for write in writes],
+        "results": [write.result for write in writes],
+        "xacts": xacts if any(xacts) else None,
+        "notes": notes if any(notes) else None,
+        "missed_turns": [write.missed_turn or 0 for write in writes],
+        "holder": holder,
+        "now": now,
+        **failures,
+        **turn_columns(writes),
+    }
 
 
 def recorded_step(write: Succeeded | Failed, row: Sequence[Any]) -> Step:

@@ -22,14 +22,14 @@ class SqlStreams:
         """Stores the items of any runs, except those that a replay repeats. If this raises, it can be repeated."""
         rows = await self._sql.fetch(
             "append_streams.sql",
-            [append.lease.job_id for append in appends],
-            [append.lease.epoch for append in appends],
-            [append.sequence for append in appends],
-            [msgspec.json.encode(append.items).decode() for append in appends],
-            self._holder,
-            streams.ITEMS_MAX,
-            streams.BYTES_MAX,
-            now,
+            ids=[append.lease.job_id for append in appends],
+            epochs=[append.lease.epoch for append in appends],
+            sequences=[append.sequence for append in appends],
+            items=[msgspec.json.encode(append.items).decode() for append in appends],
+            holder=self._holder,
+            items_max=streams.ITEMS_MAX,
+            bytes_max=streams.BYTES_MAX,
+            now=now,
         )
         return [Appended(row[0]) for row in rows]
 

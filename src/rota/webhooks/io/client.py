@@ -297,10 +297,17 @@ class Webhooks:
         event_type = None if event_type is None else arguments.event_type("event_type", event_type)
         found = None if target is None else await self.get(target, viewer=viewer)
         if event_id is not None or event_type is not None:
-            of_target = (None, viewer.tenant) if found is None else (found.id, found.tenant)
-            position = arguments.search_position(cursor)
+            before_event, before_id = arguments.search_position(cursor)
             rows = await self._fetch(
-                "find_deliveries.sql", event_id, event_type, *of_target, states, *position, limit + 1
+                "find_deliveries.sql",
+                event_id=event_id,
+                event_type=event_type,
+                target_id=None if found is None else found.id,
+                tenant=viewer.tenant if found is None else found.tenant,
+                states=states,
+                before_event=before_event,
+                before_id=before_id,
+                limit=limit + 1,
             )
             ids = _page(rows, limit, lambda last: f"{last['event_id']}_{last['id']}")
         elif found is not None:
@@ -399,8 +406,8 @@ class Webhooks:
     def _url(self, url: str) -> str:
         return arguments.url(url, AddressRule.of(self._settings().webhook_allow_private))
 
-    async def _fetch(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
-        return await Statements(await self._database(), SQL).fetch(name, *args, conn=conn)
+    async def _fetch(self, name: str, /, *args: Any, conn: Connection | None = None, **named: Any) -> list[Any]:
+        return await Statements(await self._database(), SQL).fetch(name, *args, conn=conn, **named)
 
     async def _one(
         self, name: str, target: TargetId, viewer: Viewer, *args: Any, conn: Connection | None = None

@@ -188,14 +188,14 @@ class Deliverer:
         claimed_at = lease_clock()
         rows = await self._sql.fetch(
             "claim_deliveries.sql",
-            [share.target for share in shares],
-            [_as_id(share.target) for share in shares],
-            [share.jobs for share in shares],
-            self._kind.lease_s,
-            self._kind.max_tries,
-            self._holder,
-            INTERRUPTED,
-            [share.lanes for share in shares],
+            targets=[share.target for share in shares],
+            target_ids=[_as_id(share.target) for share in shares],
+            most=[share.jobs for share in shares],
+            lease_s=self._kind.lease_s,
+            max_tries=self._kind.max_tries,
+            holder=self._holder,
+            lost_error=INTERRUPTED,
+            lanes=[share.lanes for share in shares],
         )
         now = lease_clock()
         # A job that was cancelled or requeued before it started has left its entry behind.

@@ -36,15 +36,15 @@ class AuditLog:
         """Adds an entry under the user's tenant. Secrets and payloads among the details are left out."""
         await self._sql.fetch(
             "record_action.sql",
-            storable(str(user.name)),
-            user.token if isinstance(user, Identity) else None,
-            user.tenant,
-            storable(action),
-            storable(outcome),
-            address and storable(address),
-            json.dumps(clean_details(details)),
-            self._keep_s,
-            PRUNE_BATCH,
+            actor=storable(str(user.name)),
+            token=user.token if isinstance(user, Identity) else None,
+            tenant=user.tenant,
+            action=storable(action),
+            outcome=storable(outcome),
+            address=address and storable(address),
+            details=json.dumps(clean_details(details)),
+            keep_s=self._keep_s,
+            prune_max=PRUNE_BATCH,
         )
 
     async def read(self, *, tenant: str | None, search: str = "", before: int | None = None, limit: int) -> AuditPage:

@@ -55,10 +55,18 @@ class Accounts:
             credentials.check_new_password(password, name=user.name)
             password_hash = await hash_password(password)
         async with self._transaction() as conn:
-            login = password_hash, sso or subject is not None, subject
-            if not await self._sql.fetch(
-                "add_account.sql", user.name, user.role, user.tenant, payloads, *login, conn=conn
-            ):
+            added = await self._sql.fetch(
+                "add_account.sql",
+                name=user.name,
+                role=user.role,
+                tenant=user.tenant,
+                payloads=payloads,
+                password_hash=password_hash,
+                sso=sso or subject is not None,
+                subject=subject,
+                conn=conn,
+            )
+            if not added:
                 raise _taken(user.name)
             await self._sql.fetch("clear_failures.sql", credentials.digest(user.name), conn=conn)
         return await self.get(user.name)

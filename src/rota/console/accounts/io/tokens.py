@@ -59,15 +59,15 @@ class Tokens:
         secret = credentials.TOKEN_PREFIX + secrets.token_urlsafe(SECRET_BYTES)
         rows = await self._sql.fetch(
             "add_token.sql",
-            credentials.digest(secret),
-            account.id,
-            name,
-            wanted.role,
-            wanted.tenant,
-            wanted.payloads,
-            valid_s,
-            TOKENS_MAX,
-            account.name,
+            secret_hash=credentials.digest(secret),
+            account_id=account.id,
+            name=name,
+            role=wanted.role,
+            tenant=wanted.tenant,
+            payloads=wanted.payloads,
+            valid_s=valid_s,
+            tokens_max=TOKENS_MAX,
+            account_name=account.name,
         )
         if not rows:
             raise AccountError(

@@ -7,7 +7,7 @@ from rota.errors import EnqueueError
 from rota.model.ids import Holder, JobId
 from rota.queue.arguments.wakes import wake_result
 from rota.queue.client.io import adapters
-from rota.queue.io.statements import queue_sql
+from rota.queue.io.statements import queue_arguments, queue_sql
 from rota.queue.io.steps import LEASE_LOST, record_parameters, recorded_step, signal_from_row
 from rota.queue.job import Dedupe
 from rota.queue.payloads.noted import with_its_notes
@@ -19,13 +19,15 @@ async def record_on(conn: Any, write: Succeeded, *, holder: Holder | None, schem
 
     Until the transaction ends, the job's lease can be renewed, but not ended.
     """
-    text, args = queue_sql("record_steps.sql", schema), record_parameters([write], holder=holder)
+    text = queue_sql("record_steps.sql", schema)
+    args = queue_arguments("record_steps.sql", **record_parameters([write], holder=holder))
     return _recorded(write, await adapters.fetch_on(conn, text, args, schema=schema))
 
 
 def record_on_sync(conn: Any, write: Succeeded, *, holder: Holder | None, schema: str) -> Step | Rejected:
     """The synchronous version of `record_on`."""
-    text, args = queue_sql("record_steps.sql", schema), record_parameters([write], holder=holder)
+    text = queue_sql("record_steps.sql", schema)
+    args = queue_arguments("record_steps.sql", **record_parameters([write], holder=holder))
     return _recorded(write, adapters.fetch_on_sync(conn, text, args, schema=schema))
 
 

@@ -321,30 +321,33 @@ class Completions(Enqueueing, Fleet):
     async def _release(
         self, batch: Sequence[Requeue], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
-        args = (
-            [entry.lease.job_id for entry in batch],
-            [entry.lease.epoch for entry in batch],
-            null_if_all([entry.counted for entry in batch], False),
-            [entry.wait_s for entry in batch],
-            [entry.reason for entry in batch],
-            null_if_all([entry.progress for entry in batch], None),
-            null_if_all([entry.afresh for entry in batch], False),
-            now,
-            null_if_all([entry.how for entry in batch], None),
-            TRIES_KEPT,
-            self.holder,
-            *failure_columns([entry.failure for entry in batch]),
-            null_if_all([json.dumps(entry.waits_for) if entry.waits_for else None for entry in batch], None),
-            null_if_all([entry.is_first for entry in batch], False),
-            null_if_all([entry.queue for entry in batch], None),
-            null_if_all([entry.payload for entry in batch], None),
-            notes_column([entry.payload for entry in batch]),
-            null_if_all([entry.progress_step for entry in batch], None),
-            null_if_all([entry.end_reason for entry in batch], EndReason.OTHER),
-        )
+        error_classes, causes, tracebacks = failure_columns([entry.failure for entry in batch])
+        parameters: dict[str, Any] = {
+            "ids": [entry.lease.job_id for entry in batch],
+            "epochs": [entry.lease.epoch for entry in batch],
+            "how": null_if_all([entry.how for entry in batch], None),
+            "end_reasons": null_if_all([entry.end_reason for entry in batch], EndReason.OTHER),
+            "counted": null_if_all([entry.counted for entry in batch], False),
+            "afresh": null_if_all([entry.afresh for entry in batch], False),
+            "waits_for": null_if_all([json.dumps(one.waits_for) if one.waits_for else None for one in batch], None),
+            "error_classes": error_classes,
+            "causes": causes,
+            "tracebacks": tracebacks,
+            "is_first": null_if_all([entry.is_first for entry in batch], False),
+            "waits_s": [entry.wait_s for entry in batch],
+            "reasons": [entry.reason for entry in batch],
+            "progress": null_if_all([entry.progress for entry in batch], None),
+            "progress_steps": null_if_all([entry.progress_step for entry in batch], None),
+            "queues": null_if_all([entry.queue for entry in batch], None),
+            "payloads": null_if_all([entry.payload for entry in batch], None),
+            "notes": notes_column([entry.payload for entry in batch]),
+            "tries_kept": TRIES_KEPT,
+            "holder": self.holder,
+            "now": now,
+        }
         if batch[0].keyed:
-            return await self._requeue_keyed("release.sql", *args, conn=conn)
-        return await self._sql.fetch("release.sql", *args, False, conn=conn)
+            return await self._requeue_keyed("release.sql", **parameters, conn=conn)
+        return await self._sql.fetch("release.sql", **parameters, had_duplicate=False, conn=conn)
 
     async def apply_success(self, lease: Lease) -> bool:
         """Ends a job whose success `ctx.finish_with` has left pending. Returns False if its run has no outcome yet."""
@@ -384,7 +387,10 @@ class Completions(Enqueueing, Fleet):
         """
         await self.apply_left_changes()
         kinds = None if takes is None else list(takes)
-        rows = await self._sql.fetch("sweep.sql", limit, grace_s, None, now, kinds, list(strict), outage_grace_s, False)
+        rules: dict[str, Any] = {"grace_s": grace_s, "takes": kinds, "strict": list(strict), "now": now}
+        rows = await self._sql.fetch(
+            "sweep.sql", **rules, limit=limit, outage_grace_s=outage_grace_s, only_job=None, had_duplicate=False
+        )
         swept = [row for row in rows if row["state"] != State.LEASED]
         keyed = [row["id"] for row in rows if row["state"] == State.LEASED]
         timeouts = 0
@@ -395,7 +401,7 @@ class Completions(Enqueueing, Fleet):
                 break
             self._swept_to = job_id
             try:
-                swept += await self._requeue_keyed("sweep.sql", 1, grace_s, job_id, now, kinds, list(strict), 0.0)
+                swept += await self._requeue_keyed("sweep.sql", **rules, limit=1, outage_grace_s=0.0, only_job=job_id)
             except DatabaseAway:
                 timeouts += 1
         else:
@@ -504,19 +510,19 @@ class Completions(Enqueueing, Fleet):
             rows += await self._sql.fetch(name, [job_id], *args)
         return rows
 
-    async def _requeue_keyed(self, name: str, *args: Any, conn: Connection | None = None) -> list[Any]:
+    async def _requeue_keyed(self, name: str, *, conn: Connection | None = None, **named: Any) -> list[Any]:
         """Runs a statement that requeues one job with a queued-scope key.
 
         A duplicate that commits after the statement's snapshot causes a unique violation. The statement is repeated
-        with its last parameter set to true, so that the job gives up its key. Searching for the duplicate again
+        with `had_duplicate`, so that the job gives up its key. Searching for the duplicate again
         would not be enough: it may have been claimed by then, with another one about to commit.
         """
         try:
             # Within a transaction, `conn.transaction` is a savepoint.
             async with self._transaction(keyed=True) if conn is None else conn.transaction() as own:
-                return await self._sql.fetch(name, *args, False, conn=own if conn is None else conn)
+                return await self._sql.fetch(name, **named, had_duplicate=False, conn=own if conn is None else conn)
         except asyncpg.UniqueViolationError:
-            return await self._sql.fetch(name, *args, True, conn=conn)
+            return await self._sql.fetch(name, **named, had_duplicate=True, conn=conn)
 
     def _transaction(self, *, keyed: bool) -> AbstractAsyncContextManager[Connection]:
         """Opens a transaction, with a short lock timeout if it may have to wait for a key."""

@@ -41,23 +41,23 @@ class Fleet(StorePart):
         """
         rows = await self._sql.fetch(
             "serve.sql",
-            server.holder,
-            server.host,
-            server.pid,
-            server.version,
-            server.role,
-            server.settings_digest,
-            json.dumps(dict(server.kinds)),
-            json.dumps(dict(running)),
-            json.dumps({name: asdict(declared) for name, declared in server.passes.items()}),
-            draining,
-            json.dumps(dict(server.limits)),
-            stale_s,
-            encode_facts(facts),
-            json.dumps({name: asdict(kind) for name, kind in (declared or {}).items()}),
-            now,
-            None if server.settings is None else json.dumps(dict(server.settings)),
-            list(server.uncompared_settings),
+            holder=server.holder,
+            host=server.host,
+            pid=server.pid,
+            version=server.version,
+            role=server.role,
+            settings_digest=server.settings_digest,
+            kinds=json.dumps(dict(server.kinds)),
+            running=json.dumps(dict(running)),
+            passes=json.dumps({name: asdict(declared) for name, declared in server.passes.items()}),
+            draining=draining,
+            limits=json.dumps(dict(server.limits)),
+            stale_s=stale_s,
+            facts=encode_facts(facts),
+            declared=json.dumps({name: asdict(kind) for name, kind in (declared or {}).items()}),
+            now=now,
+            settings=None if server.settings is None else json.dumps(dict(server.settings)),
+            uncompared_settings=list(server.uncompared_settings),
         )
         seen_at: datetime = rows[0]["seen_at"]
         return seen_at
@@ -147,7 +147,16 @@ class Fleet(StorePart):
         if scope is PauseScope.QUEUE:
             await self._sql.fetch("pause_queue.sql", name, note, paused_by, for_s, now)
         else:
-            await self._sql.fetch("pause.sql", scope.value, name, note, paused_by, for_s, now, by_job)
+            await self._sql.fetch(
+                "pause.sql",
+                scope=scope.value,
+                name=name,
+                note=note,
+                paused_by=paused_by,
+                for_s=for_s,
+                by_job=by_job,
+                now=now,
+            )
 
     async def set_aside_paused(self, kinds: Collection[str]) -> int:
         """Moves some of a long paused backlog of these kinds out of the way of claims. Returns the number of jobs."""

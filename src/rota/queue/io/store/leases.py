@@ -24,13 +24,13 @@ class Leases(StorePart):
         ordered = sorted(renewals, key=lambda renewal: renewal.lease)
         rows = await self._sql.fetch(
             "renew.sql",
-            [renewal.lease.job_id for renewal in ordered],
-            [renewal.lease.epoch for renewal in ordered],
-            [renewal.lease_s for renewal in ordered],
-            [None if renewal.progress is None else encode(renewal.progress) for renewal in ordered],
-            now,
-            self.holder,
-            [step_of(renewal.progress) for renewal in ordered],
+            ids=[renewal.lease.job_id for renewal in ordered],
+            epochs=[renewal.lease.epoch for renewal in ordered],
+            lease_s=[renewal.lease_s for renewal in ordered],
+            progress=[None if renewal.progress is None else encode(renewal.progress) for renewal in ordered],
+            now=now,
+            holder=self.holder,
+            progress_steps=[step_of(renewal.progress) for renewal in ordered],
         )
         return {JobId(row["id"]): row["cancel_asked"] for row in rows}
 

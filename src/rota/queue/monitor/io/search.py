@@ -189,20 +189,20 @@ class JobSearch:
         newest = NEWEST_MIN + NEWEST_PER_CANDIDATE * size
         return await self._ids(
             "candidates.sql",
-            below,
-            lowest,
-            size,
-            wanted.kinds or None,
-            states,
-            tenant,
-            without_tenant,
-            kinds_without_tenant,
-            wanted.due,
-            wanted.batch_id,
-            wanted.parent_id,
-            newest,
-            wanted.substates or None,
-            wanted.queues or None,
+            below=below,
+            lowest=lowest,
+            limit=size,
+            kinds=wanted.kinds or None,
+            states=states,
+            tenant=tenant,
+            without_tenant=without_tenant,
+            kinds_without_tenant=kinds_without_tenant,
+            due=wanted.due,
+            batch_id=wanted.batch_id,
+            parent_id=wanted.parent_id,
+            newest=newest,
+            substates=wanted.substates or None,
+            queues=wanted.queues or None,
         )
 
     async def _select(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
@@ -217,35 +217,37 @@ class JobSearch:
         in_payload = wanted.payload_comparisons
         fields = [*in_payload, *wanted.metadata_comparisons]
         any_of_paths = [_array_literal(path) for path in wanted.any_of_paths]
+        tenant, without_tenant = self._tenants(wanted)
         return await self._ids(
             "matches.sql",
-            candidates,
-            limit,
-            wanted.kinds or None,
-            wanted.possible_states,
-            *self._tenants(wanted),
-            wanted.due,
-            wanted.batch_id,
-            wanted.parent_id,
-            wanted.since,
-            wanted.until,
-            wanted.ended_since,
-            wanted.ended_until,
-            wanted.as_of,
-            [_array_literal(one.paths[0]) for one in fields],
-            [one.match.as_text for one in fields],
-            [one.match.as_json for one in fields],
-            wanted.substates or None,
-            wanted.worker,
-            wanted.queues or None,
-            len(in_payload),
-            [one.kind for one in fields],
-            [_second_path(one) for one in fields],
-            any_of_paths or None,
+            ids=candidates,
+            limit=limit,
+            kinds=wanted.kinds or None,
+            states=wanted.possible_states,
+            tenant=tenant,
+            without_tenant=without_tenant,
+            due=wanted.due,
+            batch_id=wanted.batch_id,
+            parent_id=wanted.parent_id,
+            since=wanted.since,
+            until=wanted.until,
+            ended_since=wanted.ended_since,
+            ended_until=wanted.ended_until,
+            as_of=wanted.as_of,
+            paths=[_array_literal(one.paths[0]) for one in fields],
+            texts=[one.match.as_text for one in fields],
+            jsons=[one.match.as_json for one in fields],
+            substates=wanted.substates or None,
+            worker=wanted.worker,
+            queues=wanted.queues or None,
+            payload_fields=len(in_payload),
+            field_kinds=[one.kind for one in fields],
+            second_paths=[_second_path(one) for one in fields],
+            any_of_paths=any_of_paths or None,
         )
 
-    async def _ids(self, name: str, *args: Any) -> list[JobId]:
-        rows = await self._sql.fetch(name, *args)
+    async def _ids(self, name: str, /, *args: Any, **named: Any) -> list[JobId]:
+        rows = await self._sql.fetch(name, *args, **named)
         ids: list[JobId] = rows[0]["ids"]
         return ids
 

@@ -4,9 +4,9 @@
 -- counted, and a last try, which the sweep would fail, gets a lane to itself.
 -- A target with a backoff or a rate is paced, by one claim at a time. A backoff allows one job, the probe, and then
 -- lasts until the probe's try is counted or its lease has passed. A rate allows a twentieth of a second's jobs.
--- Parameters, per target: $1 targets as in due_targets.sql text[], $2 the same as uuid[] (null: not an id), $3 the most
---   jobs integer[]. Then $4 lease_s float8, $5 max_tries integer, $6 holder text, $7 the error of a lost try text,
---   $8 the lanes of each target integer[].
+-- Parameters: per target, $targets text[] (as in due_targets.sql), $target_ids uuid[] (the same; null: not an id),
+--   $most jobs integer[], $lanes integer[].
+--   $lease_s float8, $max_tries integer, $holder text, $lost_error text (the error of a lost try).
 -- Rows, unordered: the columns of claim.sql up to trace, then target text, started_at, and the delivery's id, state,
 --   event id, event type, body, url, enabled, keys, header names, header values, is_paced and is_probe. Its id is
 --   null unless the job is the current job of a delivery to that target.
@@ -21,7 +21,8 @@ WITH asked AS MATERIALIZED (
                  WHERE s.target_id = a.id AND s.expires_at > now() ORDER BY s.expires_at DESC) AS keys,
            :state_program, t.header_names,
            (SELECT h.header_values FROM :"schema".webhook_headers AS h WHERE h.target_id = a.id) AS header_values
-    FROM unnest($1::text[], $2::uuid[], $3::integer[], $8::integer[]) AS a(target, id, jobs, lanes)
+    FROM unnest($targets::text[], $target_ids::uuid[], $most::integer[], $lanes::integer[])
+         AS a(target, id, jobs, lanes)
     LEFT JOIN :"schema".webhook_targets AS t ON t.id BETWEEN a.id AND a.id
     CROSS JOIN LATERAL (
         SELECT t.disabled_at IS NULL AND greatest(t.backoff_until, t.rate_opens_at) IS NOT NULL AS needed
@@ -36,7 +37,7 @@ WITH asked AS MATERIALIZED (
     SELECT due.id AS job_id, asked.*
     FROM asked CROSS JOIN LATERAL (
         SELECT locked.id, row_number() OVER () AS number, bool_or(locked.is_last_try) OVER () AS has_last_try FROM (
-            SELECT o.id, o.tries + 1 >= coalesce(o.max_tries, $5) AS is_last_try FROM :"schema".open_jobs AS o
+            SELECT o.id, o.tries + 1 >= coalesce(o.max_tries, $max_tries) AS is_last_try FROM :"schema".open_jobs AS o
             WHERE o.kind = 'rota.webhook' AND o.state = 'queued' AND o.run_after <= now()
               AND left(coalesce(o.payload ->> 'target', ''), 40) COLLATE "C" = asked.target
               AND :tenant_not_paused(now())
@@ -61,9 +62,9 @@ WITH asked AS MATERIALIZED (
     ) AS probe
 ), claimed AS (
     UPDATE :"schema".open_jobs AS j
-    SET state = 'leased', leased_by = $6, lease_epoch = j.lease_epoch + 1,
-        lease_until = now() + make_interval(secs => $4), heartbeat_at = now(), started_at = now(),
-        max_tries = coalesce(j.max_tries, $5),
+    SET state = 'leased', leased_by = $holder, lease_epoch = j.lease_epoch + 1,
+        lease_until = now() + make_interval(secs => $lease_s), heartbeat_at = now(), started_at = now(),
+        max_tries = coalesce(j.max_tries, $max_tries),
         tries = CASE WHEN j.tries > 0 AND (SELECT y.ended IN ('lost', 'fenced') FROM :"schema".tries AS y
                                            WHERE y.job_id BETWEEN j.id AND j.id AND y.epoch = j.lease_epoch)
                      THEN j.tries ELSE j.tries + 1 END
@@ -78,7 +79,7 @@ WITH asked AS MATERIALIZED (
     ) AS d ON d.job_id = claimed.id AND d.target_id = claimed.target_id
 ), paced AS (
     UPDATE :"schema".webhook_targets AS t
-    SET backoff_until = CASE WHEN sent.is_probe THEN now() + make_interval(secs => $4) ELSE t.backoff_until END,
+    SET backoff_until = CASE WHEN sent.is_probe THEN now() + make_interval(secs => $lease_s) ELSE t.backoff_until END,
         probed_at = CASE WHEN sent.is_probe THEN now() END,
         -- A claim that is a moment late keeps to the schedule. Otherwise the delays would lower the rate.
         rate_opens_at = CASE WHEN t.rate_opens_at > now() - interval '50 ms' THEN t.rate_opens_at ELSE now() END
@@ -88,7 +89,7 @@ WITH asked AS MATERIALIZED (
     WHERE t.id BETWEEN sent.target_id AND sent.target_id
 ), lost AS (
     INSERT INTO :"schema".webhook_tries (delivery_id, target_id, started_at, error)
-    SELECT job.delivery, job.target_id, y.started_at, $7
+    SELECT job.delivery, job.target_id, y.started_at, $lost_error
     FROM job JOIN :"schema".tries AS y ON y.job_id BETWEEN job.id AND job.id
     WHERE job.lease_epoch > 1 AND job.delivery IS NOT NULL AND y.ended IN ('lost', 'fenced')
     ON CONFLICT DO NOTHING

@@ -10,16 +10,16 @@
 -- A run that has finished a step resets the tries and the crashes (queue/crashes.py), unless its handler has failed.
 -- A job that was asked to compensate during this lease is due at once, because the run may have missed the request.
 -- So is one that runs again for the first time since the request.
--- Parameters: $1 ids uuid[] (ascending), $2 epochs bigint[], $3 counted boolean[] (null: none), $4 waits_s float8[]
---   (null: keep run_after, and so the position in the queue), $5 reasons text[] (null: keep last_error), $6 progress
---   jsonb[] (null: keep), $7 afresh boolean[] (reset tries and last_error, and store no try; null: none), $8 now
---   timestamptz or null, $9 values for tries.ended text[] (null: retry if counted, given_back otherwise), $10 number of
---   tries to keep per job integer, $11 holder text (null: any holder), for failed tries $12 error classes text[],
---   $13 causes text[] and $14 tracebacks text[] (null: none), $15 the names of the steps at which each job is
---   suspended jsonb[] (null: none), $16 whether a failed try counts as the first boolean[] (null: none), $17 new
---   queues text[] (null: keep), $18 new payloads jsonb[] (null: keep), $19 their notes text[], $20 the steps of the
---   progress integer[] (null: keep), $21 the values for tries.end_reason text[] (null: other), $22 boolean: a unique
---   violation has shown that a duplicate was queued, even if it has been claimed since.
+-- Parameters: per job, $ids uuid[] (ascending), $epochs bigint[], $how text[] (for tries.ended; null: retry if counted,
+--   given_back otherwise), $end_reasons text[] (for tries.end_reason; null: other).
+--   Each null for none: $counted boolean[], $afresh boolean[] (reset tries and last_error, and store no try),
+--   $waits_for jsonb[] (the names of the steps at which it is suspended), and for failed tries $error_classes text[],
+--   $causes text[], $tracebacks text[] and $is_first boolean[] (it counts as the first try).
+--   Each null to keep the stored value: $waits_s float8[] (for run_after, and so the position in the queue), $reasons
+--   text[] (for last_error), $progress jsonb[], $progress_steps integer[], $queues text[], and $payloads jsonb[] with
+--   their $notes text[].
+--   $tries_kept integer (per job), $holder text (null: any holder), $now timestamptz or null, $had_duplicate boolean: a
+--   unique violation has shown that a duplicate was queued, even if it has been claimed since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
 -- Locks: the rows, in id order, like renew.sql and finish.sql; the steps that are cleared or waited for.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
@@ -27,13 +27,14 @@
 WITH given AS MATERIALIZED (
     SELECT g.id, g.epoch, CASE WHEN g.counted THEN 0 ELSE 1 END AS uncounted, g.wait_s, g.reason, g.progress AS moved,
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
-           coalesce(g.afresh, false) AS afresh, coalesce($8::timestamptz, now()) AS now,
+           coalesce(g.afresh, false) AS afresh, coalesce($now::timestamptz, now()) AS now,
            g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
            g.payload, g.notes, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers, g.moved_step,
            coalesce(g.end_reason, 'other') AS end_reason
-    FROM unnest($1::uuid[], $2::bigint[], $3::boolean[], $4::double precision[], $5::text[], $6::jsonb[],
-                $7::boolean[], $9::text[], $12::text[], $13::text[], $14::text[], $15::jsonb[], $16::boolean[],
-                $17::text[], $18::jsonb[], $19::text[], $20::integer[], $21::text[])
+    FROM unnest($ids::uuid[], $epochs::bigint[], $counted::boolean[], $waits_s::double precision[], $reasons::text[],
+                $progress::jsonb[], $afresh::boolean[], $how::text[], $error_classes::text[], $causes::text[],
+                $tracebacks::text[], $waits_for::jsonb[], $is_first::boolean[], $queues::text[], $payloads::jsonb[],
+                $notes::text[], $progress_steps::integer[], $end_reasons::text[])
          AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for,
               is_first, queue, payload, notes, moved_step, end_reason)
 ), held AS MATERIALIZED (
@@ -65,7 +66,7 @@ WITH given AS MATERIALIZED (
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
         SELECT CASE WHEN o.dedupe_scope = 'queued'
-                    THEN :"schema".continuing_job(o.id, $22::boolean, given.afresh AND given.payload IS NULL)
+                    THEN :"schema".continuing_job(o.id, $had_duplicate::boolean, given.afresh AND given.payload IS NULL)
                END AS continuing_job,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
                o.kind, o.once_epoch IS NOT NULL AND o.cancel_asked_at IS NULL AND NOT given.redelivers AS fails,
@@ -73,7 +74,7 @@ WITH given AS MATERIALIZED (
                o.compensation_epoch, o.again_epoch, o.on_duplicate IN ('replace', 'debounce') AS replaces
         FROM :"schema".open_jobs AS o
         WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
-          AND o.leased_by = coalesce($11::text, o.leased_by)
+          AND o.leased_by = coalesce($holder::text, o.leased_by)
         FOR UPDATE
     ) AS locked
 ), ended AS (
@@ -129,7 +130,7 @@ WITH given AS MATERIALIZED (
 ), forgotten AS (
     -- Keep only the latest runs, because a job may yield or snooze for years.
     DELETE FROM :"schema".tries AS t USING held
-    WHERE t.job_id BETWEEN held.id AND held.id AND t.epoch <= held.epoch - $10
+    WHERE t.job_id BETWEEN held.id AND held.id AND t.epoch <= held.epoch - $tries_kept
 )
 SELECT held.id, held.next_state AS state, held.batch_id,
        CASE WHEN held.compensates_now THEN :"schema".wake(ARRAY[held.kind], held.now) END AS woken,

@@ -1,19 +1,20 @@
 -- Starts joins of any jobs, or ends them if all their jobs have ended, fenced by epoch. The rules are in the function
 -- write_join. A job gives up its queued-scope key, as in record_steps.sql.
--- Parameters, per write: $1 job ids uuid[] (ascending), $2 epochs bigint[], $3 names text[], $4 numbers integer[]. Then
---   $5 holder text (null: any holder), $6 now timestamptz or null, $7 the jobs of each join text[] (each the text of a
---   uuid[]), $8 turns bigint[], $9 after_turns bigint[].
+-- Parameters: per write, $ids uuid[] (of the jobs, ascending), $epochs bigint[], $names text[], $numbers integer[],
+--   $joined text[] (the jobs of each join, as the text of a uuid[]), $turns bigint[], $after_turns bigint[].
+--   $holder text (null: any holder), $now timestamptz or null.
 -- Rows: for each write whose lease is valid, its position (from 1), followed by the columns of steps.sql.
 -- Locks: the jobs, as in record_steps.sql; the steps. The joined jobs are locked only while the transaction commits.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); steps_pkey.
 WITH held AS MATERIALIZED (
     SELECT g.*, locked.dedupe_scope
-    FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::integer[], $7::text[], $8::bigint[], $9::bigint[])
+    FROM unnest($ids::uuid[], $epochs::bigint[], $names::text[], $numbers::integer[], $joined::text[], $turns::bigint[],
+                $after_turns::bigint[])
          WITH ORDINALITY AS g(id, epoch, name, number, jobs, turn, after_turn, position)
-    CROSS JOIN LATERAL (:step_fence($5)) AS locked
+    CROSS JOIN LATERAL (:step_fence($holder)) AS locked
 ), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, NULL::double precision AS due_in_s,
        :last_step_columns
 FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_join(
-    held.id, held.epoch, held.name, held.number, held.jobs::uuid[], coalesce($6::timestamptz, now())),
+    held.id, held.epoch, held.name, held.number, held.jobs::uuid[], coalesce($now::timestamptz, now())),
     held.turn, held.after_turn) AS s

@@ -10,21 +10,24 @@
 -- One whose worker was shutting down (mark_shutdown.sql) counts neither a try nor a crash.
 -- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
--- leased. The caller then sweeps it separately, with $3.
--- With $7, an expired lease first gets a grace period, unless it has had one: see worker/recovery/outage_grace.py.
--- Parameters: $1 limit integer, $2 cancel grace_s float8, $3 sweep only this job uuid or null, $4 now timestamptz or
---   null, $5 the kinds that this worker runs text[] (null: all), $6 the strict ones among them text[], $7 the seconds
---   of that grace period float8 (0: none), $8 boolean: a unique violation has shown that a duplicate of job $3 was
+-- leased. The caller then sweeps it separately, with $only_job.
+-- With $outage_grace_s, an expired lease first gets a grace period, unless it has had one: see
+-- worker/recovery/outage_grace.py.
+-- Parameters: $limit integer, $grace_s float8 (of a cancelled job), $outage_grace_s float8 (0: none), $takes text[]
+--   (the kinds that this worker runs; null: all), $strict text[] (the strict ones among them), $now timestamptz or
+--   null.
+--   $only_job uuid (null: all), $had_duplicate boolean: a unique violation has shown that a duplicate of that job was
 --   queued, even if it has been claimed since.
 -- Rows, in id order: id, kind, epoch (of the lease that ended), holder, new state, tries, batch_id.
 -- Locks: the rows, FOR UPDATE SKIP LOCKED, so a row that its worker is writing is skipped.
 -- Index: open_jobs_lease and open_jobs_cancel to find, open_jobs_pkey to write (for BETWEEN, see finish.sql);
 --   tries_lost; steps_pkey.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($4::timestamptz, now()) AS now
+    SELECT coalesce($now::timestamptz, now()) AS now
 ), spared AS (
-    UPDATE :"schema".open_jobs AS j SET grace_until = (SELECT clock.now FROM clock) + make_interval(secs => $7)
-    WHERE $7::double precision > 0 AND j.id = ANY (ARRAY(
+    UPDATE :"schema".open_jobs AS j
+    SET grace_until = (SELECT clock.now FROM clock) + make_interval(secs => $outage_grace_s)
+    WHERE $outage_grace_s::double precision > 0 AND j.id = ANY (ARRAY(
         SELECT o.id FROM :"schema".open_jobs AS o
         WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
           AND o.cancel_asked_at IS NULL AND (o.grace_until >= o.lease_until) IS NOT TRUE
@@ -37,11 +40,12 @@ WITH clock AS MATERIALIZED (
            o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' AND o.lease_until < (SELECT clock.now FROM clock)
-      AND ($3::uuid IS NULL OR o.id = $3)
-      AND ($5::text[] IS NULL OR o.kind = ANY ($5) OR o.tries < coalesce(o.max_tries, 1)
+      AND ($only_job::uuid IS NULL OR o.id = $only_job)
+      AND ($takes::text[] IS NULL OR o.kind = ANY ($takes) OR o.tries < coalesce(o.max_tries, 1)
            OR o.cancel_asked_at IS NOT NULL)
-      AND CASE WHEN o.grace_until >= o.lease_until THEN o.grace_until < (SELECT clock.now FROM clock) ELSE $7 = 0 END
-    ORDER BY o.lease_until LIMIT $1 FOR UPDATE SKIP LOCKED
+      AND CASE WHEN o.grace_until >= o.lease_until THEN o.grace_until < (SELECT clock.now FROM clock)
+               ELSE $outage_grace_s = 0 END
+    ORDER BY o.lease_until LIMIT $limit FOR UPDATE SKIP LOCKED
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
@@ -50,19 +54,21 @@ WITH clock AS MATERIALIZED (
            o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
     WHERE :unindexed(o.state) = 'leased' AND o.place = 'worker' AND o.cancel_asked_at IS NOT NULL
-      AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $2)
-      AND ($3::uuid IS NULL OR o.id = $3)
-    LIMIT $1 FOR UPDATE SKIP LOCKED
+      AND o.cancel_asked_at < (SELECT clock.now FROM clock) - make_interval(secs => $grace_s)
+      AND ($only_job::uuid IS NULL OR o.id = $only_job)
+    LIMIT $limit FOR UPDATE SKIP LOCKED
 ), busy AS MATERIALIZED (
     SELECT o.leased_by FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.leased_by HAVING count(*) > 1
 ), judged AS MATERIALIZED (
     SELECT o.*, counted.*,
-           CASE WHEN o.dedupe_scope = 'queued' THEN :"schema".continuing_job(o.id, $8::boolean, false) END AS continuing_job,
+           CASE WHEN o.dedupe_scope = 'queued'
+                THEN :"schema".continuing_job(o.id, $had_duplicate::boolean, false) END AS continuing_job,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
                 WHEN o.excused OR counted.used < coalesce(o.max_tries, 1) THEN NULL
-                WHEN counted.solo_total >= 3 OR counted.total >= 100 OR (o.max_tries = 1 AND o.kind = ANY ($6::text[]))
+                WHEN counted.solo_total >= 3 OR counted.total >= 100
+                  OR (o.max_tries = 1 AND o.kind = ANY ($strict::text[]))
                   -- Its worker had no other job: none is still leased, and none has been swept before this one.
                   OR (o.leased_by NOT IN (SELECT busy.leased_by FROM busy) AND NOT EXISTS (
                       SELECT FROM :"schema".tries AS t
@@ -84,7 +90,7 @@ WITH clock AS MATERIALIZED (
            o.continuing_job, clock.now, o.total, o.solo_total,
            CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 + coalesce(o.redeliveries, 0) END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
-           CASE WHEN $3 IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
+           CASE WHEN $only_job IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
                 WHEN o.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN o.failure IS NOT NULL THEN 'failed'
                 ELSE 'queued' END AS next_state,

@@ -1,15 +1,17 @@
 -- Stores steps as due before their functions are first called, fenced by epoch. A timeout or a crash then cannot hide
 -- that one may have taken effect. A signal of the same name that no wait has received is replaced.
--- Parameters, per write: $1 job ids uuid[] (ascending), $2 epochs bigint[], $3 names text[], $4 numbers integer[],
---   $5 after_turns bigint[], $6 missed_turns bigint[]. Then $7 holder text (null: any holder), $8 now timestamptz or null.
+-- Parameters: per write, $ids uuid[] (of the jobs, ascending), $epochs bigint[], $names text[], $numbers integer[],
+--   $after_turns bigint[], $missed_turns bigint[].
+--   $holder text (null: any holder), $now timestamptz or null.
 -- Rows: for each write whose lease is valid, its position (from 1), followed by the columns of steps.sql.
 -- Locks: the jobs, as in record_steps.sql; the steps.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); steps_pkey.
 WITH held AS MATERIALIZED (
-    SELECT g.*, coalesce($8::timestamptz, now()) AS now
-    FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::integer[], $5::bigint[], $6::bigint[])
+    SELECT g.*, coalesce($now::timestamptz, now()) AS now
+    FROM unnest($ids::uuid[], $epochs::bigint[], $names::text[], $numbers::integer[], $after_turns::bigint[],
+                $missed_turns::bigint[])
          WITH ORDINALITY AS g(id, epoch, name, number, after_turn, missed_turn, position)
-    CROSS JOIN LATERAL (:step_fence($7)) AS locked
+    CROSS JOIN LATERAL (:step_fence($holder)) AS locked
 ), written AS (
     INSERT INTO :"schema".steps AS s
         (job_id, name, number, type, state, epoch, started_at, due_at, after_turn, missed_turn, follows_failure)

@@ -1,16 +1,17 @@
 -- Stores the turns of steps that have ended, or that the handler has abandoned, fenced by epoch. An abandoned step may
 -- not be stored yet. A job gives up its queued-scope key, as in record_steps.sql.
--- Parameters, per write: $1 job ids uuid[] (ascending), $2 epochs bigint[], $3 names text[], $4 numbers integer[],
---   $5 types text[], $6 turns bigint[], $7 after_turns bigint[], $8 abandoned boolean[]. Then $9 holder text (null: any
---   holder), $10 now timestamptz or null.
+-- Parameters: per write, $ids uuid[] (of the jobs, ascending), $epochs bigint[], $names text[], $numbers integer[],
+--   $types text[], $abandoned boolean[], $turns bigint[], $after_turns bigint[].
+--   $holder text (null: any holder), $now timestamptz or null.
 -- Rows: for each write whose lease is valid, its position (from 1), followed by the columns of steps.sql.
 -- Locks: the jobs, as in record_steps.sql; the steps.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); steps_pkey.
 WITH held AS MATERIALIZED (
-    SELECT g.*, locked.dedupe_scope, coalesce($10::timestamptz, now()) AS now
-    FROM unnest($1::uuid[], $2::bigint[], $3::text[], $4::integer[], $5::text[], $6::bigint[], $7::bigint[],
-                $8::boolean[]) WITH ORDINALITY AS g(id, epoch, name, number, type, turn, after_turn, abandoned, position)
-    CROSS JOIN LATERAL (:step_fence($9)) AS locked
+    SELECT g.*, locked.dedupe_scope, coalesce($now::timestamptz, now()) AS now
+    FROM unnest($ids::uuid[], $epochs::bigint[], $names::text[], $numbers::integer[], $types::text[], $turns::bigint[],
+                $after_turns::bigint[], $abandoned::boolean[])
+         WITH ORDINALITY AS g(id, epoch, name, number, type, turn, after_turn, abandoned, position)
+    CROSS JOIN LATERAL (:step_fence($holder)) AS locked
 ), unkeyed AS (:give_up_queued_keys), written AS (
     INSERT INTO :"schema".steps AS s (job_id, name, number, type, state, epoch, started_at, turn, after_turn, abandoned)
     SELECT id, name, number, type, 'waiting', epoch, now, turn, after_turn, abandoned FROM held

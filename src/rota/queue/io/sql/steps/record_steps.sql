@@ -3,13 +3,14 @@
 -- A signal of the same name that no wait has received is replaced.
 -- A job with a queued-scope key gives the key up: it has started, so a duplicate must neither change it nor end it.
 -- It also runs in a handler's own transaction, with any driver.
--- Parameters, per write: $1 job ids text[] (uuids, ascending), $2 epochs bigint[], $3 names text[], $4 numbers
---   integer[], $5 tries integer[], $6 seconds that the try took float8[], $7 results text[] (null: none), and only
---   for failed tries $8 error classes text[], $9 errors text[], $10 seconds until the next try float8[] (null: there is
---   none). Then $11 holder text (null: any holder), $12 now timestamptz or null. Per write: $13 turns bigint[],
---   $14 after_turns bigint[], $15 the open transactions in which they wrote text[] (null: none).
---   $16 the notes on their results text[] (null: none), $17 missed_turns bigint[] (0: none), $18 the end_reasons of
---   failed tries text[] (null: none). No step may be given twice.
+-- Parameters: per write, $ids text[] (the jobs' uuids, ascending), $epochs bigint[], $names text[], $numbers integer[],
+--   $tries integer[], $ran_s float8[] (how long the try took), $turns bigint[], $after_turns bigint[], $missed_turns
+--   bigint[] (0: none). No step may be given twice.
+--   Each null for none: $results text[], their $notes text[], $xacts text[] (the open transactions in which they
+--   wrote).
+--   Only for failed tries: $error_classes text[], $errors text[], $end_reasons text[], $retry_in_s float8[] (null:
+--   there is no next try).
+--   $holder text (null: any holder), $now timestamptz or null.
 -- Rows: for each write whose lease is valid, its position (from 1) and the step's state, number, error_class, error,
 --   started_at, ended_at, due_at, turn, after_turn, abandoned and result_notes. The state is null if the step was left
 --   unchanged.
@@ -17,17 +18,18 @@
 --   because it deletes the row or locks it FOR UPDATE. renew.sql does neither. Then the steps.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); steps_pkey.
 WITH held AS MATERIALIZED (
-    SELECT g.*, locked.id, locked.dedupe_scope, coalesce(CAST($12 AS timestamptz), statement_timestamp()) AS now
-    FROM unnest(CAST($1 AS text[]), CAST($2 AS bigint[]), CAST($3 AS text[]), CAST($4 AS integer[]),
-                CAST($5 AS integer[]), CAST($6 AS double precision[]), CAST($7 AS text[]), CAST($8 AS text[]),
-                CAST($9 AS text[]), CAST($10 AS double precision[]), CAST($13 AS bigint[]), CAST($14 AS bigint[]),
-                CAST($15 AS text[]), CAST($16 AS text[]), CAST($17 AS bigint[]), CAST($18 AS text[]))
+    SELECT g.*, locked.id, locked.dedupe_scope, coalesce(CAST($now AS timestamptz), statement_timestamp()) AS now
+    FROM unnest(CAST($ids AS text[]), CAST($epochs AS bigint[]), CAST($names AS text[]), CAST($numbers AS integer[]),
+                CAST($tries AS integer[]), CAST($ran_s AS double precision[]), CAST($results AS text[]),
+                CAST($error_classes AS text[]), CAST($errors AS text[]), CAST($retry_in_s AS double precision[]),
+                CAST($turns AS bigint[]), CAST($after_turns AS bigint[]), CAST($xacts AS text[]),
+                CAST($notes AS text[]), CAST($missed_turns AS bigint[]), CAST($end_reasons AS text[]))
          WITH ORDINALITY AS g(job_id, epoch, name, number, tries, ran_s, result, error_class, error, wait_s, turn,
                               after_turn, xact, notes, missed_turn, end_reason, position)
     CROSS JOIN LATERAL (
         SELECT o.id, o.dedupe_scope FROM :"schema".open_jobs AS o
         WHERE o.id = CAST(g.job_id AS uuid) AND o.lease_epoch = g.epoch AND :unindexed(o.state) = 'leased'
-          AND o.leased_by = coalesce(CAST($11 AS text), o.leased_by)
+          AND o.leased_by = coalesce(CAST($holder AS text), o.leased_by)
         FOR KEY SHARE
     ) AS locked
 ), unkeyed AS (
