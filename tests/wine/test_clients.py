@@ -228,7 +228,7 @@ def test_jobs_are_added_inspected_and_changed(windows, database, psql):
         state_is(blocking, "failed")
         windows.rota(f"jobs skip {blocking}")
         windows.rota("limit echo --worker-limit 2")
-        assert has(windows.read("schedules list"), "nightly")
+        assert has(windows.read("schedules list --in-code"), "nightly")
         for action in ("pause", "resume", "run"):
             windows.rota(f"schedules {action} nightly")
     assert windows.run(f"probe live http://127.0.0.1:{port}").status == 1
