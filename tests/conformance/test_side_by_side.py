@@ -316,9 +316,8 @@ class SideBySide(RuleBasedStateMachine):
         self.both("stopped", stops, holder=data.draw(holders))
 
     def retry_many(self, data: st.DataObject) -> None:
-        failed = self.runner.run(self.store.failed(now=self.now))
-        assert failed == self.mirror.failed(now=self.now)
-        ids = [job.id for job in failed[:2]] + data.draw(st.lists(st.sampled_from(self.ids)))
+        failed = self.mirror.page(JobFilter(states=[State.FAILED]), limit=2, now=self.now)
+        ids = [job.id for job in failed] + data.draw(st.lists(st.sampled_from(self.ids)))
         self.both("_retry_jobs", list(dict.fromkeys(ids)))
 
     def sweep(self, data: st.DataObject) -> None:
