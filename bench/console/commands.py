@@ -35,7 +35,7 @@ COMMANDS: Final = (
     "jobs why ID",
     "top --once",
     "doctor",
-    "passes list",
+    "schedules list --in-code",
 )
 GAUGES: Final = "the metrics' gauges"
 ADMIN_JOBS: Final = "app.admin_jobs()"

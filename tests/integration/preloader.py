@@ -31,25 +31,8 @@ def _load(modules: list[str]) -> None:
             # An earlier release lacks some of them.
             if not f"{name}.".startswith(f"{error.name}."):
                 raise
-    if main := sys.modules.get("rota.cli.main"):
-        _build_commands(main, modules)
     gc.freeze()
     gc.enable()
-
-
-def _build_commands(main: types.ModuleType, modules: list[str]) -> None:
-    """Lets typer read the options of the imported commands, which takes as long as running a short one."""
-    sample = main.typer.Typer()
-
-    @sample.command()
-    def parse(number: int) -> None:
-        """Newer versions of typer import pydantic when they parse their first argument."""
-
-    sample(["1"], standalone_mode=False)
-    main.typer.main.get_command(main.app)
-    load = main.Entry.load
-    built = {id(one): load(one, name) for name, one in main.COMMANDS.items() if f"rota.cli.{one.module}" in modules}
-    main.Entry.load = lambda entry, name: built.pop(id(entry), None) or load(entry, name)
 
 
 def _serve(requests: socket.socket) -> list[str]:

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 from rota.cli.main import app
 from tests.runners.test_argv_corpus import CORPUS

@@ -7,10 +7,10 @@ import subprocess
 from dataclasses import fields
 
 import pytest
-import typer.main
 
 import rota
 from rota.cli import main
+from rota.cli.commands import subcommands
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.job import NEXT_STATES
 from rota.worker.handlers.job_options import EnqueueOptions, HandlerOptions
@@ -103,13 +103,13 @@ def test_environment_variables_exist():
 
 def test_commands_exist():
     def exists(words):
-        command = typer.main.get_command(main.app)
+        command = main.app
         for word in words:
-            if not hasattr(command, "commands"):
+            if not (below := subcommands(command)):
                 break  # the remaining words are arguments
-            if word not in command.commands:
+            if word not in below:
                 return False
-            command = command.commands[word]
+            command = below[word]
         return True
 
     pattern = re.compile(r"(?:`|^(?:\$ )?)rota((?: [a-z][a-z-]*)+)", flags=re.MULTILINE)

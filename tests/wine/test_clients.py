@@ -15,10 +15,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
-import typer
 from aiohttp import web
 from aiohttp.test_utils import TestServer as WebServer
 
+from rota.cli.commands import subcommands
 from rota.cli.main import COMMANDS
 from rota.cli.main import app as rota_command
 from rota.io.net.loopback import free_port
@@ -152,14 +152,14 @@ def has(value, text=TEXT):
 
 
 def command_lines(command, words=()):
-    if not hasattr(command, "commands"):
+    if not (below := subcommands(command)):
         return [words]
-    return [line for name in command.commands for line in command_lines(command.commands[name], (*words, name))]
+    return [line for name, one in below.items() for line in command_lines(one, (*words, name))]
 
 
 def test_each_command_has_its_help_or_points_to_wsl(windows):
     refused = set()
-    for words in command_lines(typer.main.get_command(rota_command)):
+    for words in command_lines(rota_command):
         done = windows.run(" ".join([*words, "--help"]))
         if done.status == 0:
             assert done.out.startswith("Usage:")

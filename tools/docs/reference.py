@@ -10,10 +10,10 @@ from decimal import Decimal
 from typing import Any, Final
 
 import msgspec
-import typer.main
 
 import rota
 import rota.testing
+from rota.cli.commands import subcommands
 from rota.cli.main import app as rota_command
 from rota.model.metrics import Metric
 from rota.model.stored_options import OPTIONS
@@ -152,7 +152,7 @@ def commands_page() -> Iterator[str]:
         "This page has the same text as `--help`. See also [the command line](../guide/command-line.md) and "
         "[exit statuses](../operations/deploying.md#exit-statuses)."
     )
-    commands = list(_commands("rota", typer.main.get_command(rota_command)))
+    commands = list(_commands("rota", rota_command))
     options = [row for _, command in commands for row in _parameters(command)]
     shared = sorted({row for row in options if options.count(row) > len(commands) / 3})
     yield "Most commands accept these options:"
@@ -263,10 +263,10 @@ def _entries(module: str, names: Iterable[str]) -> str:
 
 def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
     """Yields every visible command that can be run, with its full name."""
-    subcommands = getattr(command, "commands", None)
-    if name != "rota" and (subcommands is None or command.invoke_without_command):
+    below = subcommands(command)
+    if name != "rota" and (not below or command.invoke_without_command):
         yield name, command
-    for word, subcommand in (subcommands or {}).items():
+    for word, subcommand in below.items():
         if not subcommand.hidden:
             yield from _commands(f"{name} {word}", subcommand)
 
@@ -274,7 +274,7 @@ def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
 def _parameters(command: Any) -> list[tuple[str, str]]:
     rows = []
     for parameter in command.params:
-        if parameter.hidden:
+        if getattr(parameter, "hidden", False):
             continue
         if parameter.param_type_name == "argument":
             usage = parameter.metavar or parameter.name.upper()
@@ -282,7 +282,7 @@ def _parameters(command: Any) -> list[tuple[str, str]]:
             names = ", ".join([*parameter.opts, *parameter.secondary_opts])
             usage = names if parameter.is_flag else f"{names} {parameter.metavar or 'VALUE'}"
         description = escaped(parameter.help or "")
-        if parameter.show_default and type(parameter.default) in (int, float, str) and parameter.default != "":
+        if type(parameter.default) in (int, float, str) and parameter.default != "":
             description += f" Default: {_default(parameter.default)}."
         rows.append((f"`{usage}`", description))
     return rows

@@ -1,12 +1,11 @@
 """The flags of `celery worker` that `rota worker` accepts for a Celery app. Its help does not list them."""
 
-import inspect
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from math import ceil
 from typing import Any, Final
 
-import typer
+import click
 
 from rota.contrib.celery_app import NEEDS_CELERYS_WORKER
 from rota.errors import SettingsError
@@ -73,26 +72,23 @@ given: Final[dict[str, str | bool]] = {}
 """The flags on this process's command line."""
 
 
-def parameters() -> list[Any]:
-    """Returns the flags as parameter objects, which store their values in `given`."""
+def parameters() -> list[click.Parameter]:
+    """Returns the flags as options, which store their values in `given`."""
 
-    def remember(param: typer.CallbackParam, value: Any) -> None:
+    def remember(_context: click.Context, parameter: click.Parameter, value: Any) -> None:
         if value:
-            given[param.opts[0]] = value
+            given[parameter.opts[0]] = value
 
-    def declare() -> None: ...
-
-    declared = []
-    for name, flag in _FLAGS.items():
-        option = typer.Option(None, name, *flag.aliases.split(), hidden=True, expose_value=False, callback=remember)
-        of_type = str if flag.parse else bool
-        declared.append(
-            inspect.Parameter(_key(name), inspect.Parameter.KEYWORD_ONLY, default=option, annotation=of_type)
+    return [
+        click.Option(
+            [_key(name), name, *flag.aliases.split()],
+            is_flag=not flag.parse,
+            hidden=True,
+            expose_value=False,
+            callback=remember,
         )
-    vars(declare)["__signature__"] = inspect.Signature(declared)
-    holder = typer.Typer(add_completion=False)
-    holder.command()(declare)
-    return typer.main.get_command(holder).params
+        for name, flag in _FLAGS.items()
+    ]
 
 
 def _key(name: str) -> str:

@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
-import typer
+import click
 
+from rota.cli.commands import subcommands
+from rota.cli.parameters import Argument
 from rota.formats.vocabulary import label
 from rota.io.terminal import write
 from rota.queue.job import State
@@ -48,8 +50,9 @@ class Node:
     file_options: Sequence[str]
 
 
+@click.pass_context
 def completion(
-    ctx: typer.Context, shell: Annotated[Shell, typer.Argument(help="bash, zsh or fish.", metavar="SHELL")]
+    ctx: click.Context, shell: Annotated[Shell, Argument(help="bash, zsh or fish.", metavar="SHELL")]
 ) -> None:
     """Print a script that completes commands and options. Save it once, and again after an upgrade.
 
@@ -65,8 +68,8 @@ def completion(
 
 
 def _nodes(command: Any, path: str) -> Iterator[Node]:
-    subcommands = {name: one for name, one in getattr(command, "commands", {}).items() if not one.hidden}
-    words = {name: _summary(one.get_short_help_str(HELP_CHARS_MAX)) for name, one in subcommands.items()}
+    visible = {name: one for name, one in subcommands(command).items() if not one.hidden}
+    words = {name: _summary(one.get_short_help_str(HELP_CHARS_MAX)) for name, one in visible.items()}
     options, values, file_options = {"--help": "Show the help"}, dict[str, list[str]](), list[str]()
     for param in command.params:
         choices = _choices(path, param.metavar)
@@ -79,7 +82,7 @@ def _nodes(command: Any, path: str) -> Iterator[Node]:
             elif not param.is_flag:
                 values |= dict.fromkeys(param.opts, choices)
     yield Node(path, words, options, values, file_options)
-    for name, one in subcommands.items():
+    for name, one in visible.items():
         yield from _nodes(one, f"{path} {name}")
 
 

@@ -5,12 +5,14 @@ import contextlib
 from dataclasses import replace
 from typing import Annotated, Any
 
-import typer
+import click
+from click.exceptions import Exit
 
 from rota.app import App, ignored
 from rota.cli import messages
 from rota.cli.health import ServiceHealth
 from rota.cli.options import Dsn, Schema, load_app, program_name, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.runtime import on_signals, run
 from rota.cli.worker import setup_logging
 from rota.console import Console
@@ -39,17 +41,17 @@ def _option(name: str, metavar: str, help: str) -> Any:
         try:
             return CHECKS[setting](text)
         except ValueError as error:
-            raise typer.BadParameter(f"{text!r}: {error}.") from None
+            raise click.BadParameter(f"{text!r}: {error}.") from None
 
     default = getattr(Settings(), setting)
     help += f" Default: ROTA_{setting.upper()}{f', or {default}' if default else ''}."
-    return typer.Option(f"--{name}", parser=parse, help=help, metavar=metavar)
+    return Option(f"--{name}", type=parse, help=help, metavar=metavar)
 
 
 def console(  # noqa: PLR0917 - the options of a command
     program: Annotated[
         str | None,
-        typer.Argument(
+        Argument(
             help="Your rota.App, as shop:app or shop.py. With it, the console validates the payloads that you enqueue. "
             "Default: the setting app.",
             metavar="APP",
@@ -102,7 +104,7 @@ def console(  # noqa: PLR0917 - the options of a command
         ignored.log_ignored(app, runs_tasks=False)
     health.configure(settings, console_port=settings.console_port)
     health.require_dsn(settings)
-    raise typer.Exit(run(_run(app, health)))
+    raise Exit(run(_run(app, health)))
 
 
 async def _run(app: App, health: ServiceHealth) -> int:

@@ -6,10 +6,10 @@ from collections.abc import Coroutine
 from pathlib import Path
 from typing import Annotated, Any
 
-import typer
-from typer.core import TyperGroup
-
+from rota.cli.commands import Group
+from rota.cli.exit_status import INTERRUPTED
 from rota.cli.options import Json, duration_option, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.runtime import cancel_on_signals, interrupt_on_signals, on_signals
 from rota.demo.console.run import run as run_console
 from rota.demo.pipeline.run import run as run_pipeline
@@ -27,19 +27,16 @@ from rota.runners.workspaces.io.development import prepare_image
 
 DEFAULT_FOLDER = Path("rota-demo")
 MEDIA = "media"
-INTERRUPTED = 130
 
 
 Files = Annotated[
     list[Path] | None,
-    typer.Argument(
-        help="Videos, audio files or photos to process. The default is generated samples.", metavar="FILES…"
-    ),
+    Argument(help="Videos, audio files or photos to process. The default is generated samples.", metavar="FILES…"),
 ]
-Folder = Annotated[Path, typer.Option("--folder", help="The folder for the database and the results.", metavar="DIR")]
+Folder = Annotated[Path, Option("--folder", help="The folder for the database and the results.", metavar="DIR")]
 
 
-class _Demos(TyperGroup):
+class _Demos(Group):
     """Runs the queue demo unless the first argument names another one."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
@@ -48,10 +45,8 @@ class _Demos(TyperGroup):
         return super().parse_args(ctx, args)
 
 
-app = typer.Typer(
-    cls=_Demos,
+app = _Demos(
     help="Watch Rota process real media files.",
-    add_completion=False,
 )
 
 
@@ -64,7 +59,7 @@ app = typer.Typer(
 def demo(
     files: Files = None,
     folder: Folder = DEFAULT_FOLDER,
-    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill one of the two workers during a job.")] = True,
+    kill: Annotated[bool, Option("--kill/--no-kill", help="Kill one of the two workers during a job.")] = True,
 ) -> None:
     """Process media files with an embedded PostgreSQL and two workers, and kill one worker to show the recovery."""
     settings = read_settings()
@@ -77,10 +72,10 @@ def demo(
 @app.command("pipeline", short_help="Encode a video in parts with durable steps, while workers are killed.")
 def pipeline(
     file: Annotated[
-        Path | None, typer.Argument(help="The video to encode. The default is a generated sample.", metavar="FILE")
+        Path | None, Argument(help="The video to encode. The default is a generated sample.", metavar="FILE")
     ] = None,
     folder: Folder = DEFAULT_FOLDER,
-    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill workers on the way.")] = True,
+    kill: Annotated[bool, Option("--kill/--no-kill", help="Kill workers on the way.")] = True,
 ) -> None:
     """Split a video, encode the parts in parallel, join them and wait for an approval, while workers are killed."""
     settings = read_settings()
@@ -109,7 +104,7 @@ def slots(files: Files = None, folder: Folder = DEFAULT_FOLDER, as_json: Json = 
 @app.command("runners")
 def runners(
     folder: Folder = DEFAULT_FOLDER,
-    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill one runner and suspend another.")] = True,
+    kill: Annotated[bool, Option("--kill/--no-kill", help="Kill one runner and suspend another.")] = True,
 ) -> None:
     """Cut videos on a pool runner and a paired desktop, then kill one and suspend the other to show the recovery."""
     require_websockets("This demo")
@@ -122,7 +117,7 @@ def runners(
 @app.command("workspace")
 def workspace(
     folder: Folder = DEFAULT_FOLDER,
-    kill: Annotated[bool, typer.Option("--kill/--no-kill", help="Kill the runner during the render.")] = True,
+    kill: Annotated[bool, Option("--kill/--no-kill", help="Kill the runner during the render.")] = True,
 ) -> None:
     """Write, check and render a video in a container, and kill its runner to show the recovery."""
     require_websockets("This demo")
@@ -148,7 +143,7 @@ def _run_until_signal[T](demo: Coroutine[Any, Any, T]) -> T:
 def console(
     port: Annotated[
         int | None,
-        typer.Option(
+        Option(
             "--port", min=0, max=65_535, help="Default: 8770, or a free port if that one is in use.", metavar="PORT"
         ),
     ] = None,

@@ -8,13 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
-import typer
-
 from rota.app import App
 from rota.cli import django_project
 from rota.cli.dev_program import DevProgram
 from rota.cli.each_database import covered
 from rota.cli.options import read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.reloader import Reloader
 from rota.cli.runtime import cancel_on_signals, interrupt_on_signals, on_signals, run
 from rota.cli.worker import LIST_OPTION, setup_logging, supervise, worker_commands, worker_tree
@@ -36,24 +35,24 @@ DEFAULT_FOLDER = ".rota"
 def dev(  # noqa: PLR0917 - the options of a command
     program: Annotated[
         str | None,
-        typer.Argument(
+        Argument(
             help="Your rota.App, as shop:app or shop.py. Default: the setting app. Without one, no workers run.",
             metavar="APP",
         ),
     ] = None,
     processes: Annotated[
-        int, typer.Option("--processes", min=1, max=64, help="The number of worker processes.", metavar="N")
+        int, Option("--processes", min=1, max=64, help="The number of worker processes.", metavar="N")
     ] = 1,
-    folder: Annotated[Path, typer.Option("--folder", help="The database's data folder.", metavar="DIR")] = Path(
+    folder: Annotated[Path, Option("--folder", help="The database's data folder.", metavar="DIR")] = Path(
         DEFAULT_FOLDER
     ),
     dsn: Annotated[
-        str | None, typer.Option("--dsn", help="Use this database instead of an embedded one.", metavar="DSN")
+        str | None, Option("--dsn", help="Use this database instead of an embedded one.", metavar="DSN")
     ] = None,
-    console: Annotated[bool, typer.Option("--console/--no-console", help="Serve the web console on loopback.")] = True,
+    console: Annotated[bool, Option("--console/--no-console", help="Serve the web console on loopback.")] = True,
     console_port: Annotated[
         int | None,
-        typer.Option(
+        Option(
             "--console-port",
             min=0,
             max=65_535,
@@ -62,11 +61,11 @@ def dev(  # noqa: PLR0917 - the options of a command
         ),
     ] = None,
     reload: Annotated[
-        bool, typer.Option("--reload/--no-reload", help="Restart the workers when the code or the settings change.")
+        bool, Option("--reload/--no-reload", help="Restart the workers when the code or the settings change.")
     ] = True,
     compute: Annotated[
         bool,
-        typer.Option(
+        Option(
             "--compute",
             help="Also run a gateway, a runner, a folder store and an exec server on loopback, for ctx.exec, "
             "ctx.session and ctx.workspace.",

@@ -4,7 +4,7 @@ import asyncio
 from dataclasses import asdict
 from typing import Any, Final
 
-import typer
+from click.exceptions import Exit
 from rich.text import Text
 
 from rota.app import App
@@ -53,7 +53,7 @@ def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> Non
         for check in checks:
             show(check)
     if has_findings(checks):
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 async def _check_each(program: App, names: list[str]) -> dict[str, list[Check]]:
@@ -92,7 +92,7 @@ def _report_each(found: dict[str, list[Check]], *, as_json: bool) -> None:
             for check in checks:
                 show(check)
     if not ok:
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 def plain(checks: list[Check]) -> dict[str, Any]:

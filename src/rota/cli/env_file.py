@@ -10,9 +10,9 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Final
 
-import typer
+import click
 lazy from dotenv.parser import parse_stream
 lazy from dotenv.variables import parse_variables
 
@@ -110,18 +110,17 @@ class EnvFiles:
 ENV_FILES: Final = EnvFiles()
 
 
-def _load(paths: list[Path] | None) -> None:
+def _load(_context: click.Context, _parameter: click.Parameter, paths: Sequence[Path]) -> None:
     if paths:
         ENV_FILES.add(paths)
 
 
-EnvFile = Annotated[
-    list[Path] | None,
-    typer.Option(
-        "--env-file",
-        callback=_load,
-        expose_value=False,
-        metavar="FILE",
-        help="Read environment variables from this file. May be repeated.",
-    ),
-]
+OPTION: Final = click.Option(
+    ["--env-file"],
+    type=click.Path(path_type=Path),
+    multiple=True,
+    callback=_load,
+    expose_value=False,
+    metavar="FILE",
+    help="Read environment variables from this file. May be repeated.",
+)

@@ -4,13 +4,18 @@ import contextlib
 import sys
 import traceback
 from collections.abc import Iterator
-from typing import NoReturn
+from typing import Final, NoReturn
+
+import click
 
 from rota.cli import messages
 from rota.errors import DatabaseAway, RotaError, SettingsError
 from rota.io.importing import ProgramImportError
 from rota.io.logs.redaction import redact_whole
 from rota.io.terminal import discard
+
+INTERRUPTED: Final = 130
+"""The exit status after SIGINT, as shells report it."""
 
 
 @contextlib.contextmanager
@@ -19,7 +24,7 @@ def exiting_on_error(*, as_json: bool = False) -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        sys.exit(130)
+        sys.exit(INTERRUPTED)
     except Exception as error:
         if not (as_json or isinstance(error, RotaError | OSError)):
             raise
@@ -37,8 +42,7 @@ def _fail(error: Exception, *, as_json: bool) -> NoReturn:
     elif isinstance(error, OSError):
         discard()
         message += "."
-    elif hasattr(error, "format_message") and hasattr(error, "exit_code"):
-        # A usage error. Its class is click's or typer's own, depending on the version of typer.
+    elif isinstance(error, click.ClickException):
         message, error_type, status = error.format_message(), "UsageError", error.exit_code
     elif not isinstance(error, RotaError):
         message, trace = redact_whole(message), redact_whole("".join(traceback.format_exception(error)))

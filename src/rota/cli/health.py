@@ -9,7 +9,7 @@ import contextlib
 import socket
 from collections.abc import Iterator
 
-import typer
+from click.exceptions import Exit
 
 from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
@@ -127,7 +127,7 @@ class ServiceHealth(Health):
             await stopping.wait()
             return 0
 
-        raise typer.Exit(run(wait_for_signal()))
+        raise Exit(run(wait_for_signal()))
 
 
 def _failure_or(database: DatabaseHealth, otherwise: Unready) -> Unready:

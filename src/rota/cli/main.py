@@ -7,13 +7,14 @@ import io
 import itertools
 import sys
 from collections.abc import Sequence
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
-import typer
+import click
+from click.exceptions import Exit
 
-from rota.cli.env_file import EnvFile
-from rota.cli.exit_status import exiting_on_error
-from rota.cli.lazy import Entry, LazyGroup
+from rota.cli.commands import Entry, Group
+from rota.cli.exit_status import INTERRUPTED, exiting_on_error
+from rota.cli.parameters import Option
 from rota.errors import SettingsError
 from rota.formats.hints import PLAIN, ROTA
 from rota.io import command_name
@@ -113,30 +114,29 @@ SECTIONS: Final = {
 """How `rota --help` lists the commands."""
 
 
-class _Root(LazyGroup):
+class _Root(Group):
     entries = COMMANDS
-    sections = SECTIONS
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        width = max(map(len, COMMANDS))
+        for heading, names in SECTIONS.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), COMMANDS[name].help) for name in names])
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except KeyboardInterrupt:
+            raise Exit(INTERRUPTED) from None  # click would exit with status 1.
 
 
-app = typer.Typer(
-    name="rota",
-    cls=_Root,
-    help="Background jobs for services that already run PostgreSQL.",
-    no_args_is_help=True,
-    pretty_exceptions_enable=False,
-    add_completion=False,
-    context_settings={"help_option_names": ["--help", "-h"]},
-    rich_markup_mode=None,
-)
-
-
-def _version(requested: bool) -> None:
+def _version(_context: click.Context, _parameter: click.Parameter, requested: bool) -> None:
     if requested:
         write(f"rota {__version__}\n")
-        raise typer.Exit
+        raise Exit
 
 
-def _point_to_completion(requested: bool) -> None:
+def _point_to_completion(_context: click.Context, _parameter: click.Parameter, requested: bool) -> None:
     if requested:
         raise SettingsError(
             "Shell completion comes from a command: rota completion bash, zsh or fish prints the script, "
@@ -144,14 +144,11 @@ def _point_to_completion(requested: bool) -> None:
         )
 
 
-@app.callback()
-def _root(
-    version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version.")
-    ] = False,
-    env_file: EnvFile = None,
+@click.group("rota", cls=_Root, context_settings={"help_option_names": ["--help", "-h"]})
+def app(
+    version: Annotated[bool, Option("--version", callback=_version, is_eager=True, help="Print the version.")] = False,
     completion: Annotated[
-        bool, typer.Option("--install-completion", "--show-completion", callback=_point_to_completion, hidden=True)
+        bool, Option("--install-completion", "--show-completion", callback=_point_to_completion, hidden=True)
     ] = False,
 ) -> None:
     """Background jobs for services that already run PostgreSQL."""
@@ -171,7 +168,7 @@ def main() -> None:
     command_name.choose(PLAIN if as_json else command_name.inherited(PLAIN))
     usage_name = None if ROTA.text == PLAIN else ROTA.text
     with exiting_on_error(as_json=as_json):
-        # In standalone mode, typer prints usage errors itself, as text.
+        # In standalone mode, click prints usage errors itself, as text.
         # Unless it is given the arguments, it expands wildcards and variables in them on Windows, even in a payload.
         sys.exit(app(sys.argv[1:], prog_name=usage_name, standalone_mode=not as_json) or 0)
 

@@ -3,23 +3,20 @@
 import sys
 from typing import Annotated, Any
 
-import typer
+import click
+from click.exceptions import Exit
 
 from rota.app import App
+from rota.cli.commands import Group
 from rota.cli.each_database import covered, run_on_each
 from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.formats.hints import ROTA
 from rota.formats.text import visible
 from rota.io.postgres import migrate as migrations
 from rota.io.postgres.grants import Use, script
 from rota.io.postgres.upgrade import TIMEOUT_S, Options
 from rota.io.terminal import out, print_table, write
-
-app = typer.Typer(
-    help="Create or upgrade Rota's database schema. Without a subcommand, this runs `up`.",
-    invoke_without_command=True,
-    rich_markup_mode=None,
-)
 
 Status = tuple[list[migrations.Applied], list[migrations.Migration]]
 Wait = Annotated[
@@ -31,26 +28,26 @@ Timeout = Annotated[
 ]
 
 
-@app.callback()
-def migrate(
-    context: typer.Context,
-    sql: Annotated[
-        bool, typer.Option("--sql", help="Print an SQL script that creates or upgrades the schema.")
-    ] = False,
+@click.group(cls=Group, invoke_without_command=True)
+@click.pass_context
+def app(
+    context: click.Context,
+    sql: Annotated[bool, Option("--sql", help="Print an SQL script that creates or upgrades the schema.")] = False,
     schema: Schema = None,
     dsn: Dsn = None,
 ) -> None:
     """Create or upgrade Rota's database schema. Without a subcommand, this runs `up`."""
     if sql:
         write(migrations.script(read_settings(schema=schema).schema))
-        raise typer.Exit
+        raise Exit
     if context.invoked_subcommand is None:
-        up(context, dsn=dsn, schema=schema)
+        context.invoke(up, dsn=dsn, schema=schema)
 
 
 @app.command(short_help="Apply the pending migrations.")
+@click.pass_context
 def up(
-    context: typer.Context,
+    context: click.Context,
     *,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -89,7 +86,8 @@ def up(
 
 
 @app.command(short_help="List the applied and the pending migrations.")
-def status(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> None:
+@click.pass_context
+def status(context: click.Context, dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> None:
     """List the applied and the pending migrations."""
     everywhere = _app(context, dsn=dsn, schema=schema)
 
@@ -126,15 +124,16 @@ def status(context: typer.Context, dsn: Dsn = None, schema: Schema = None, as_js
 
 
 @app.command(short_help="Print or apply the grants that a database role needs.")
+@click.pass_context
 def grants(
-    context: typer.Context,
-    role: Annotated[str, typer.Argument(metavar="ROLE", help="The name of the PostgreSQL role.")],
+    context: click.Context,
+    role: Annotated[str, Argument(metavar="ROLE", help="The name of the PostgreSQL role.")],
     *,
     uses: Annotated[
         list[Use],
-        typer.Option("--for", metavar="USE", case_sensitive=False, help=f"One of {', '.join(Use)}. May be repeated."),
+        Option("--for", metavar="USE", help=f"One of {', '.join(Use)}. May be repeated."),
     ],
-    apply: Annotated[bool, typer.Option("--apply", help="Run the SQL instead of printing it.")] = False,
+    apply: Annotated[bool, Option("--apply", help="Run the SQL instead of printing it.")] = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
@@ -162,7 +161,7 @@ def _newer_note(applied: list[migrations.Applied], program: App) -> str | None:
     return f"The schema is newer than this program ({newer}), and supports it." if newer else None
 
 
-def _app(context: typer.Context, **flags: str | None) -> App:
+def _app(context: click.Context, **flags: str | None) -> App:
     """Builds the app for a subcommand, whose options may also precede it: `rota migrate --dsn … status`."""
     parent_options = context.parent.params if context.parent is not None else {}
     return App(settings=read_settings(**{name: value or parent_options.get(name) for name, value in flags.items()}))

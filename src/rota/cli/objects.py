@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from datetime import UTC, datetime
 from typing import Annotated, Any, Final
 
-import typer
+import click
 from rich import progress as bars
 from rich.console import Console
 from rich.filesize import decimal
@@ -18,7 +18,9 @@ from rich.table import Column
 from rich.text import Text
 
 from rota.cli import messages
+from rota.cli.commands import Group
 from rota.cli.options import Json, duration_option, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.runtime import on_signals
 from rota.errors import ObjectError
 from rota.formats.hints import ROTA
@@ -34,30 +36,25 @@ STANDARD_STREAM: Final = "-"
 INPUT_POLL_S: Final = 0.2
 """How long a thread waits for standard input at a time, and so how long it can delay an interrupt."""
 
-Key = Annotated[str, typer.Argument(help="The object's key.", metavar="KEY")]
-Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Show no progress bar and no summary.")]
+Key = Annotated[str, Argument(help="The object's key.", metavar="KEY")]
+Quiet = Annotated[bool, Option("--quiet", "-q", help="Show no progress bar and no summary.")]
 
-app = typer.Typer(
-    help="Upload, download, list and delete files in the object store that ROTA_OBJECTS names.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
+app = Group(help="Upload, download, list and delete files in the object store that ROTA_OBJECTS names.")
 
 
 @app.command("put", short_help="Upload a file.")
 def put(
-    file: Annotated[str, typer.Argument(help="The file to upload, or - for standard input.", metavar="FILE")],
+    file: Annotated[str, Argument(help="The file to upload, or - for standard input.", metavar="FILE")],
     key: Annotated[
         str,
-        typer.Argument(
+        Argument(
             help="The object's key. If it is omitted or ends with /, the file's name is added.",
             metavar="KEY",
-            show_default=False,
         ),
     ] = "",
     content_type: Annotated[
         str | None,
-        typer.Option("--content-type", help="The media type. Default: guessed from the key.", metavar="TYPE"),
+        Option("--content-type", help="The media type. Default: guessed from the key.", metavar="TYPE"),
     ] = None,
     quiet: Quiet = False,
     as_json: Json = False,
@@ -65,7 +62,7 @@ def put(
     """Upload a file. An existing object is replaced once the upload is complete."""
     if not key or key.endswith("/"):
         if file == STANDARD_STREAM:
-            raise typer.BadParameter("standard input has no name, so give the whole key.", param_hint="KEY")
+            raise click.BadParameter("standard input has no name, so give the whole key.", param_hint="KEY")
         key += os.path.basename(file.rstrip("/"))
     if file != STANDARD_STREAM and not os.path.exists(file) and os.path.isfile(key):
         raise ObjectError(f"There is no file {file!r}. The file comes first: {ROTA} objects put FILE KEY.")
@@ -80,7 +77,7 @@ def get(
     key: Key,
     file: Annotated[
         str,
-        typer.Argument(help="The file or folder to write to, or - for standard output.", metavar="FILE"),
+        Argument(help="The file or folder to write to, or - for standard output.", metavar="FILE"),
     ] = ".",
     quiet: Quiet = False,
     as_json: Json = False,
@@ -88,7 +85,7 @@ def get(
     """Download an object. An existing file is replaced once the download is complete."""
     if file == STANDARD_STREAM:
         if as_json:
-            raise typer.BadParameter("standard output cannot hold both the object and JSON.", param_hint="--json")
+            raise click.BadParameter("standard output cannot hold both the object and JSON.", param_hint="--json")
         try:
             with _progress_bar(key, hidden=quiet or sys.stdout.isatty()) as progress:
                 _run(lambda objects: objects.get(key, sys.stdout.buffer, progress=progress))
@@ -98,7 +95,7 @@ def get(
     if file.endswith(("/", os.sep)) or os.path.isdir(file):
         name = posixpath.basename(key)
         if not files.is_plain_name(name):
-            raise typer.BadParameter(f"no file can be called {name!r} on this system, so name one.", param_hint="FILE")
+            raise click.BadParameter(f"no file can be called {name!r} on this system, so name one.", param_hint="FILE")
         file = os.path.join(file, name).removeprefix(f".{os.sep}")
     with _progress_bar(key, hidden=quiet or as_json) as progress:
         info = _run(lambda objects: objects.get(key, file, progress=progress))
@@ -110,9 +107,13 @@ def get(
 @app.command("list", short_help="List objects.")
 def list_objects(
     prefix: Annotated[
-        str, typer.Argument(help="Only keys that start with this text.", metavar="PREFIX", show_default=False)
+        str,
+        Argument(
+            help="Only keys that start with this text.",
+            metavar="PREFIX",
+        ),
     ] = "",
-    limit: Annotated[int | None, typer.Option("--limit", min=1, help="List at most N objects.", metavar="N")] = None,
+    limit: Annotated[int | None, Option("--limit", min=1, help="List at most N objects.", metavar="N")] = None,
     as_json: Json = False,
 ) -> None:
     """List objects with their sizes and ages, sorted by key."""
@@ -132,7 +133,7 @@ def list_objects(
 
 @app.command("delete", short_help="Delete objects.")
 def delete(
-    keys: Annotated[list[str], typer.Argument(help="The keys of the objects.", metavar="KEY...")],
+    keys: Annotated[list[str], Argument(help="The keys of the objects.", metavar="KEY…")],
     as_json: Json = False,
 ) -> None:
     """Delete objects. A missing object causes a warning, but is not an error."""

@@ -4,11 +4,13 @@ import sys
 from math import inf
 from typing import Annotated, Any
 
-import typer
+import click
+from click.exceptions import Exit
 
 from rota import settings as settings_module
 from rota.app import App
 from rota.cli import celery_flags, database_option, django_project
+from rota.cli.parameters import Option
 from rota.contrib import celery_app
 from rota.errors import SettingsError
 from rota.formats.units import parse_duration
@@ -22,16 +24,14 @@ from rota.settings.loading import broker_url
 
 Dsn = Annotated[
     str | None,
-    typer.Option(
+    Option(
         "--dsn",
         help="The database URL, or embedded:FOLDER. Default: ROTA_DSN, rota.toml, DATABASE_URL or the PG* variables.",
         metavar="DSN",
     ),
 ]
-Schema = Annotated[
-    str | None, typer.Option("--schema", help="The schema of Rota's tables. Default: rota.", metavar="NAME")
-]
-Json = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
+Schema = Annotated[str | None, Option("--schema", help="The schema of Rota's tables. Default: rota.", metavar="NAME")]
+Json = Annotated[bool, Option("--json", help="Print the result as JSON.")]
 
 
 def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, unit_s: float = 1) -> Any:
@@ -41,13 +41,13 @@ def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, 
         try:
             value = inf if str(text).lower() in ("inf", "infinity") else parse_duration(str(text), unit_s=unit_s)
         except ValueError as error:
-            raise typer.BadParameter(f"{text!r}: {error}.") from None
+            raise click.BadParameter(f"{text!r}: {error}.") from None
         if not low <= value <= high:
             limit = f"at least {low * unit_s:,.10g}" if value < low else f"at most {high * unit_s:,.10g}"
-            raise typer.BadParameter(f"{text!r} is out of range: use {limit} seconds.")
+            raise click.BadParameter(f"{text!r} is out of range: use {limit} seconds.")
         return value
 
-    return typer.Option(name, parser=parse, help=help, metavar="TIME")
+    return Option(name, type=parse, help=help, metavar="TIME")
 
 
 def filter_option(name: str, *, help: str, metavar: str, changes: bool = False) -> Any:
@@ -58,11 +58,11 @@ def filter_option(name: str, *, help: str, metavar: str, changes: bool = False) 
 
     def parse(text: str) -> str:
         if changes and not text.strip():
-            raise typer.BadParameter("it is empty. Give a name, or leave the option out.")
+            raise click.BadParameter("it is empty. Give a name, or leave the option out.")
         check_text(name, text)
         return text
 
-    return typer.Option(name, parser=parse, help=help, metavar=metavar)
+    return Option(name, type=parse, help=help, metavar=metavar)
 
 
 def confirm(question: str, *, unconfirmed: str, as_json: bool) -> None:
@@ -70,12 +70,12 @@ def confirm(question: str, *, unconfirmed: str, as_json: bool) -> None:
     if as_json:
         raise SettingsError(unconfirmed)
     try:
-        agreed = typer.confirm(question)
-    except typer.Abort:
+        agreed = click.confirm(question)
+    except click.Abort:
         # Standard input is closed.
         raise SettingsError(unconfirmed) from None
     if not agreed:
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 def read_settings(**flags: Any) -> Settings:

@@ -1,29 +1,9 @@
-"""Commands that pass most of their words on to another program, such as `rota exec`."""
+"""Separates the options of a command such as `rota exec` from the words that it passes on to another program."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
-
-from typer.core import TyperCommand, TyperOption
+from typing import Final
 
 END_OF_OPTIONS: Final = "--"
-
-
-class PassThroughCommand(TyperCommand):
-    """A command whose first argument names a program. The words after it belong to that program.
-
-    The exceptions are words that are exactly one of the command's own options. The usual parser cannot be left to
-    decide, because it would find its `-o` inside the program's `-show_format`.
-    """
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parses the command's own options, and takes all other words as arguments."""
-        takes_value = {
-            name: not param.is_flag
-            for param in self.get_params(ctx)
-            if isinstance(param, TyperOption)
-            for name in (*param.opts, *param.secondary_opts)
-        }
-        return super().parse_args(ctx, options_first(args, takes_value))
 
 
 def options_first(words: Sequence[str], takes_value: Mapping[str, bool]) -> list[str]:

@@ -2,9 +2,11 @@
 
 from typing import Annotated, Final
 
-import typer
+from click.exceptions import Exit
 
+from rota.cli.commands import Group
 from rota.cli.options import Json, duration_option
+from rota.cli.parameters import Argument
 from rota.errors import SettingsError
 from rota.formats.text import visible
 from rota.io import terminal
@@ -14,13 +16,11 @@ from rota.settings.loading import load_only
 
 TIMEOUT_S: Final = 3.0
 
-app = typer.Typer(
-    help="Check a running service. The exit status is 0 if it passes, and 1 if not.", no_args_is_help=True
-)
+app = Group(help="Check a running service. The exit status is 0 if it passes, and 1 if not.")
 
 Url = Annotated[
     str | None,
-    typer.Argument(
+    Argument(
         help="The service, as http://host:port or https://host:port. Default: ROTA_HEALTH_PORT on this machine.",
         metavar="URL",
     ),
@@ -47,7 +47,7 @@ def _check(url: str | None, path: str, *, timeout_s: float, failure: str, as_jso
         terminal.print_json({"passed": passed, "answer": answer})
     else:
         terminal.write(f"{visible(answer if passed else f'{failure}: {answer}')}\n")
-    raise typer.Exit(0 if passed else 1)
+    raise Exit(0 if passed else 1)
 
 
 def _health_address() -> client.Address:

@@ -4,19 +4,18 @@ import asyncio
 from dataclasses import asdict, replace
 from typing import Annotated
 
-import typer
-
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.io.postgres.database import Database
 from rota.queue.io import sanitize as copies
 
-Name = Annotated[str, typer.Argument(help="The name of the copy in PostgreSQL, as a confirmation.", metavar="DBNAME")]
+Name = Annotated[str, Argument(help="The name of the copy in PostgreSQL, as a confirmation.", metavar="DBNAME")]
 Force = Annotated[
     bool,
-    typer.Option("--force", help="Accept a database in which jobs or workers have run, as they have in production."),
+    Option("--force", help="Accept a database in which jobs or workers have run, as they have in production."),
 ]
 
 

@@ -5,10 +5,10 @@ import time
 from importlib.util import find_spec
 from typing import Annotated, Final
 
-import typer
 lazy from celery import Celery
 
 from rota.cli.options import Json
+from rota.cli.parameters import Argument, Option
 from rota.errors import RotaError, SettingsError
 from rota.formats.text import visible
 from rota.io import terminal
@@ -19,17 +19,15 @@ PROGRESS_S: Final = 2.0
 SHOWN_LINES: Final = 20
 """The most sentences about what stays that the error has."""
 
-Source = Annotated[
-    str, typer.Argument(help="The URL of the broker to empty: Redis, RabbitMQ or Rota.", metavar="SOURCE")
-]
-Destination = Annotated[str, typer.Argument(help="The URL of the broker to fill.", metavar="DESTINATION")]
+Source = Annotated[str, Argument(help="The URL of the broker to empty: Redis, RabbitMQ or Rota.", metavar="SOURCE")]
+Destination = Annotated[str, Argument(help="The URL of the broker to fill.", metavar="DESTINATION")]
 Program = Annotated[
     str | None,
-    typer.Option("--app", "-A", metavar="APP", help="The Celery app, as shop.celery:app, for its queues and options."),
+    Option("--app", "-A", metavar="APP", help="The Celery app, as shop.celery:app, for its queues and options."),
 ]
 Queues = Annotated[
     list[str] | None,
-    typer.Option(
+    Option(
         "--queue",
         "--queues",
         "-Q",
@@ -38,7 +36,7 @@ Queues = Annotated[
     ),
 ]
 Unacknowledged = Annotated[
-    bool, typer.Option("--unacknowledged", help="Also move the tasks that Redis holds for workers that were killed.")
+    bool, Option("--unacknowledged", help="Also move the tasks that Redis holds for workers that were killed.")
 ]
 
 

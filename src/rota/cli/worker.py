@@ -14,14 +14,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
-import typer
-
 from rota.app import App, ignored
 from rota.cli import celery_flags, database_option
 from rota.cli.each_database import covered
 from rota.cli.exit_status import exiting_on_error
 from rota.cli.health import ServiceHealth
 from rota.cli.options import Dsn, Schema, load_app, read_settings, require_program
+from rota.cli.parameters import Argument, Option
 from rota.cli.runtime import on_signals, run
 from rota.cli.worker_health import SOCKET_OPTION, WorkerHealth, follow_tree
 from rota.cli.worker_metrics import retire_stats, serve_metrics, stats_folder, stats_reader, stats_recorder
@@ -79,20 +78,18 @@ LIST_OPTION = "--list-tasks"
 def worker(  # noqa: PLR0917 - the options of a command
     program: Annotated[
         str | None,
-        typer.Argument(
+        Argument(
             help="Your rota.App or Celery app, as shop:app, shop.py:app or shop.py. Default: the setting app.",
             metavar="APP",
         ),
     ] = None,
     processes: Annotated[
         int,
-        typer.Option(
-            "--processes", min=1, max=64, help="The number of worker processes for each database.", metavar="N"
-        ),
+        Option("--processes", min=1, max=64, help="The number of worker processes for each database.", metavar="N"),
     ] = 1,
     concurrency: Annotated[
         int | None,
-        typer.Option(
+        Option(
             "--concurrency",
             "-c",
             min=1,
@@ -104,7 +101,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     ] = None,
     pool: Annotated[
         str | None,
-        typer.Option(
+        Option(
             "--pool",
             "-P",
             help="Where plain functions run: thread (the default), or process for one child process per CPU.",
@@ -112,14 +109,14 @@ def worker(  # noqa: PLR0917 - the options of a command
         ),
     ] = None,
     alone: Annotated[
-        bool, typer.Option("--alone", help="Run one worker in this process, for use under your own supervisor.")
+        bool, Option("--alone", help="Run one worker in this process, for use under your own supervisor.")
     ] = False,
     burst: Annotated[
-        bool, typer.Option("--burst", help="Exit when no job that this worker could run is due or running.")
+        bool, Option("--burst", help="Exit when no job that this worker could run is due or running.")
     ] = False,
     queue: Annotated[
         list[str] | None,
-        typer.Option(
+        Option(
             "--queue",
             "--queues",
             "-Q",
@@ -129,7 +126,7 @@ def worker(  # noqa: PLR0917 - the options of a command
     ] = None,
     role: Annotated[
         list[str] | None,
-        typer.Option(
+        Option(
             "--role",
             help="Like --queue, but only for the tasks that are declared in this queue. Default: ROTA_ROLE.",
             metavar="NAME",
@@ -137,17 +134,17 @@ def worker(  # noqa: PLR0917 - the options of a command
     ] = None,
     max_jobs_per_worker: Annotated[
         int | None,
-        typer.Option("--max-jobs-per-worker", min=1, help="Restart a worker process after N jobs.", metavar="N"),
+        Option("--max-jobs-per-worker", min=1, help="Restart a worker process after N jobs.", metavar="N"),
     ] = None,
     max_memory_per_worker: Annotated[
         str | None,
-        typer.Option(
+        Option(
             "--max-memory-per-worker", help="Restart a worker process that uses more memory than this.", metavar="MIB"
         ),
     ] = None,
     max_jobs_per_child: Annotated[
         int | None,
-        typer.Option(
+        Option(
             "--max-jobs-per-child",
             "--max-tasks-per-child",
             min=1,
@@ -157,17 +154,17 @@ def worker(  # noqa: PLR0917 - the options of a command
     ] = None,
     max_memory_per_child: Annotated[
         str | None,
-        typer.Option(
+        Option(
             "--max-memory-per-child", help="Replace a child process that uses more memory than this.", metavar="MIB"
         ),
     ] = None,
-    supervised: Annotated[bool, typer.Option("--supervised", hidden=True)] = False,
-    recycled: Annotated[bool, typer.Option("--recycled", hidden=True)] = False,
-    lists_tasks: Annotated[bool, typer.Option(LIST_OPTION, hidden=True)] = False,
-    meters: Annotated[Path | None, typer.Option("--meters", hidden=True)] = None,
-    ready_to: Annotated[int | None, typer.Option(READY_OPTION, hidden=True)] = None,
-    health_socket: Annotated[int | None, typer.Option(SOCKET_OPTION, hidden=True)] = None,
-    decided_ports: Annotated[str, typer.Option(PORTS_OPTION, hidden=True)] = "{}",
+    supervised: Annotated[bool, Option("--supervised", hidden=True)] = False,
+    recycled: Annotated[bool, Option("--recycled", hidden=True)] = False,
+    lists_tasks: Annotated[bool, Option(LIST_OPTION, hidden=True)] = False,
+    meters: Annotated[Path | None, Option("--meters", hidden=True)] = None,
+    ready_to: Annotated[int | None, Option(READY_OPTION, hidden=True)] = None,
+    health_socket: Annotated[int | None, Option(SOCKET_OPTION, hidden=True)] = None,
+    decided_ports: Annotated[str, Option(PORTS_OPTION, hidden=True)] = "{}",
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import pytest
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 from rota.cli.main import app
 from tests.integration.programs import run_rota

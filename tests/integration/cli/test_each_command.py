@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import argon2
 import pytest
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 from rota.cli.main import app
 from rota.console.accounts.io import passwords

@@ -111,7 +111,7 @@ def test_the_wheel_declares_its_name_dependencies_and_entry_point(built: Built) 
     always = {
         re.split(r"[><=!~;\[ ]", need)[0] for need in fields.get_all("Requires-Dist", []) if "extra ==" not in need
     }
-    assert always >= {"asyncpg", "msgspec", "rich", "structlog", "typer"}
+    assert always >= {"asyncpg", "msgspec", "rich", "structlog", "click"}
     assert not always & {"sqlalchemy", "django", "psycopg", "pytest", "pydantic"}, "these are the caller's own"
     entry = configparser.ConfigParser()
     entry.read_string(built.dist_info("entry_points.txt"))

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 import uvicorn
-from typer.main import get_command
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
+from rota.cli.commands import subcommands
 from rota.cli.main import app
 from tests.integration.loaded import FRESH
 from tests.integration.programs import ROTA, run, running, until
@@ -56,13 +56,13 @@ serves_websockets = pytest.mark.skipif(OLD_UVICORN, reason="needs uvicorn 0.46")
 
 def commands(command, *words):
     yield words
-    for name, below in getattr(command, "commands", {}).items():
+    for name, below in subcommands(command).items():
         yield from commands(below, *words, name)
 
 
 @pytest.mark.slow
 def test_every_command_shows_its_help():
-    results = {words: CliRunner().invoke(app, [*words, "--help"]) for words in commands(get_command(app))}
+    results = {words: CliRunner().invoke(app, [*words, "--help"]) for words in commands(app)}
     assert {("worker",), ("jobs", "list"), ("runner", "run")} <= set(results)
     assert {
         words: r.exception or r.output for words, r in results.items() if r.exit_code or "Usage:" not in r.output

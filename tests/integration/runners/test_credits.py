@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 import rota
 from rota.cli.main import app

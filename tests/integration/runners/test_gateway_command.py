@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 from rota.cli.main import app
 from rota.errors import DeviceNotFound, PairingError, SettingsError

@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 import pytest
+from click.testing import CliRunner
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from typer.testing import CliRunner
 
 from rota.cli.main import app
 from rota.errors import RunnerError, SettingsError

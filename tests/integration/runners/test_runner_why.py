@@ -6,7 +6,7 @@ import os
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 from rota.cli.main import app
 from rota.runners.gateway.io.main import Replica

@@ -3,8 +3,8 @@
 import json
 from collections.abc import Callable
 
+import click
 import pytest
-import typer
 from rich.console import Console
 
 from rota.cli import doctor as module
@@ -36,7 +36,7 @@ def doctor(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) 
         status = 0
         try:
             module.doctor(dsn="postgresql://db/shop", as_json=as_json)
-        except typer.Exit as end:
+        except click.exceptions.Exit as end:
             status = end.exit_code
         return [*(line.rstrip() for line in capsys.readouterr().out.splitlines()), str(status)]
 

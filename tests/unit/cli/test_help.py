@@ -5,32 +5,30 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from typer.main import get_command
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
+from rota.cli.commands import subcommands
 from rota.cli.main import app
 
 
 def groups(command: Any, *words: str) -> Iterator[tuple[str, ...]]:
     """Yields the argument path of this command group and of every group below it."""
-    subcommands: dict[str, Any] | None = getattr(command, "commands", None)
-    if subcommands is not None:
+    if below := subcommands(command):
         yield words
-        for name, one in subcommands.items():
+        for name, one in below.items():
             yield from groups(one, *words, name)
 
 
 def commands(command: Any, *words: str) -> Iterator[tuple[str, Any]]:
     """Yields the argument path and the object of every command that is not a group."""
-    subcommands: dict[str, Any] | None = getattr(command, "commands", None)
-    if subcommands is None:
+    if not (below := subcommands(command)):
         yield " ".join(words), command
-    for name, one in (subcommands or {}).items():
+    for name, one in below.items():
         yield from commands(one, *words, name)
 
 
-GROUPS = list(groups(get_command(app)))
-COMMANDS = dict(commands(get_command(app)))
+GROUPS = list(groups(app))
+COMMANDS = dict(commands(app))
 WITHOUT_JSON = {
     "worker", "dev", "console", "execserver", "gateway", "runner run",  # they run until a signal stops them, and log
     "exec",  # it prints the output of the command that it runs
@@ -59,12 +57,12 @@ def test_no_sentence_in_a_list_of_commands_is_cut(words: tuple[str, ...], width:
 def test_the_help_lists_every_visible_command_once_and_the_everyday_ones_first() -> None:
     listed = re.findall(r"(?m)^  ([a-z]+)  ", CliRunner().invoke(app, ["--help"]).output)
     assert listed[:4] == ["migrate", "worker", "dev", "jobs"]
-    assert sorted(listed) == sorted(name for name, one in get_command(app).commands.items() if not one.hidden)
+    assert sorted(listed) == sorted(name for name, one in subcommands(app).items() if not one.hidden)
 
 
 def test_the_help_uses_one_word_for_each_thing() -> None:
     for words, one in COMMANDS.items():
-        options = [(option.metavar, option.help) for option in one.params if not option.hidden]
+        options = [(option.metavar, option.help) for option in one.params if not getattr(option, "hidden", False)]
         assert not re.findall(r"(?i)\b(?:kinds?|handlers?|leased|periodic)\b", f"{one.help} {options}"), words
 
 
@@ -76,5 +74,5 @@ def test_every_command_that_reports_something_has_a_json_option() -> None:
 @pytest.mark.parametrize("words", COMMANDS)
 def test_every_option_that_takes_a_value_has_a_metavar(words: str) -> None:
     for option in COMMANDS[words].params:
-        if not (option.hidden or getattr(option, "is_flag", False)):
+        if not (getattr(option, "hidden", False) or getattr(option, "is_flag", False)):
             assert option.metavar, option.name

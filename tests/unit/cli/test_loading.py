@@ -85,7 +85,7 @@ first = app._backend.wait_for(loop)
 def test_using_an_app_imports_no_heavy_library() -> None:
     modules = loaded(APP + USE)
     assert "asyncpg" in modules
-    assert modules & (HEAVY | {"rich", "structlog", "typer"}) == set()
+    assert modules & (HEAVY | {"rich", "structlog", "click"}) == set()
     assert modules & {"rota.runners.messages", "rota.runners.ops", "rota.worker.io.worker", "psutil"} == set()
     assert {name for name in loaded("import rota") if name.startswith("rota.")} == set()
 

@@ -4,12 +4,12 @@ import contextlib
 from typing import Annotated, Final
 from urllib.parse import urlsplit
 
-import typer
-
 from rota.cli.accounts import audit, tokens
 from rota.cli.accounts.passwords import read_password
 from rota.cli.accounts.running import Command, Name, print_result, run, when
+from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option
+from rota.cli.parameters import Option
 from rota.console.accounts.credentials import checked_label, checked_name
 from rota.console.accounts.io.sessions import LINK_VALID_S, Sessions
 from rota.console.accounts.io.store import UNCHANGED, Accounts
@@ -22,27 +22,27 @@ from rota.settings import Settings
 
 LINK_VALID_S_MAX: Final = 7 * DAY_S
 
-app = typer.Typer(help="Manage the console's accounts and API tokens.", no_args_is_help=True, rich_markup_mode=None)
+app = Group(help="Manage the console's accounts and API tokens.")
 
 _ROLE_HELP: Final = "viewer, operator or admin."
 _PAYLOADS_HELP: Final = "Whether the account may see payloads, results and logs."
 _SSO_HELP: Final = "Log in by single sign-on. NAME is the verified e-mail address, unless --subject is given."
-Tenant = Annotated[str | None, typer.Option("--tenant", help="Limit the account to this tenant.", metavar="T")]
+Tenant = Annotated[str | None, Option("--tenant", help="Limit the account to this tenant.", metavar="T")]
 Subject = Annotated[
-    str | None, typer.Option("--subject", help="The user's ID at the provider. It implies --sso.", metavar="SUB")
+    str | None, Option("--subject", help="The user's ID at the provider. It implies --sso.", metavar="SUB")
 ]
 
 
 @app.command("add", short_help="Add an account.")
 def add(  # noqa: PLR0917 - the options of a command
     name: Name,
-    role: Annotated[str, typer.Option("--role", help=_ROLE_HELP, metavar="ROLE")] = "viewer",
+    role: Annotated[str, Option("--role", help=_ROLE_HELP, metavar="ROLE")] = "viewer",
     tenant: Tenant = None,
-    payloads: Annotated[bool, typer.Option("--payloads/--no-payloads", help=_PAYLOADS_HELP)] = False,
-    sso: Annotated[bool, typer.Option("--sso", help=_SSO_HELP)] = False,
+    payloads: Annotated[bool, Option("--payloads/--no-payloads", help=_PAYLOADS_HELP)] = False,
+    sso: Annotated[bool, Option("--sso", help=_SSO_HELP)] = False,
     subject: Subject = None,
     no_password: Annotated[
-        bool, typer.Option("--no-password", help="Set no password. The account uses API tokens or a login link.")
+        bool, Option("--no-password", help="Set no password. The account uses API tokens or a login link.")
     ] = False,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -104,11 +104,11 @@ def list_accounts(
 @app.command("set", short_help="Change an account.")
 def set_rights(  # noqa: PLR0917 - the options of a command
     name: Name,
-    role: Annotated[str | None, typer.Option("--role", help=_ROLE_HELP, metavar="ROLE")] = None,
+    role: Annotated[str | None, Option("--role", help=_ROLE_HELP, metavar="ROLE")] = None,
     tenant: Tenant = None,
-    all_tenants: Annotated[bool, typer.Option("--all-tenants", help="Give access to the whole deployment.")] = False,
-    payloads: Annotated[bool | None, typer.Option("--payloads/--no-payloads", help=_PAYLOADS_HELP)] = None,
-    sso: Annotated[bool | None, typer.Option("--sso/--no-sso", help=_SSO_HELP)] = None,
+    all_tenants: Annotated[bool, Option("--all-tenants", help="Give access to the whole deployment.")] = False,
+    payloads: Annotated[bool | None, Option("--payloads/--no-payloads", help=_PAYLOADS_HELP)] = None,
+    sso: Annotated[bool | None, Option("--sso/--no-sso", help=_SSO_HELP)] = None,
     subject: Subject = None,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -180,7 +180,7 @@ def link(  # noqa: PLR0917 - the options of a command
     name: Name,
     url: Annotated[
         str | None,
-        typer.Option("--url", help="The console's address. Default: that of rota console here.", metavar="URL"),
+        Option("--url", help="The console's address. Default: that of rota console here.", metavar="URL"),
     ] = None,
     valid_s: Annotated[
         float, duration_option("--expires", low=1, high=LINK_VALID_S_MAX, help="How long the link is valid: 15m, 2d.")
@@ -203,7 +203,7 @@ def link(  # noqa: PLR0917 - the options of a command
 
 
 app.command("audit", short_help="Show the audit log.")(audit.audit)
-app.add_typer(tokens.app, name="token", short_help="Manage API tokens.")
+app.add_command(tokens.app, "token")
 
 
 async def _record(command: Command, action: str, account: Account) -> None:

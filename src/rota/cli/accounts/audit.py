@@ -2,10 +2,9 @@
 
 from typing import Annotated
 
-import typer
-
 from rota.cli.accounts.running import Command, print_result, run
 from rota.cli.options import Dsn, Json, Schema, filter_option
+from rota.cli.parameters import Option
 from rota.console.accounts.audit import AuditPage, describe_details
 from rota.console.accounts.credentials import checked_label
 from rota.console.accounts.io.audit import ID_MAX, AuditLog
@@ -14,11 +13,11 @@ from rota.io import terminal
 
 def audit(  # noqa: PLR0917 - the options of a command
     tenant: Annotated[str | None, filter_option("--tenant", help="Only this tenant's users.", metavar="T")] = None,
-    search: Annotated[str, typer.Option("--search", help="Only entries that contain this text.", metavar="TEXT")] = "",
+    search: Annotated[str, Option("--search", help="Only entries that contain this text.", metavar="TEXT")] = "",
     before: Annotated[
-        int | None, typer.Option("--before", help="Only entries older than this one.", metavar="ID", min=1, max=ID_MAX)
+        int | None, Option("--before", help="Only entries older than this one.", metavar="ID", min=1, max=ID_MAX)
     ] = None,
-    limit: Annotated[int, typer.Option("--limit", help="The most entries.", metavar="N", min=1, max=100_000)] = 50,
+    limit: Annotated[int, Option("--limit", help="The most entries.", metavar="N", min=1, max=100_000)] = 50,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,

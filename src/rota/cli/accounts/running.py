@@ -9,11 +9,11 @@ from http import HTTPStatus
 from typing import Annotated, Any
 
 import msgspec
-import typer
 
 from rota.app import App
 from rota.cli import messages
 from rota.cli.options import read_settings
+from rota.cli.parameters import Argument
 from rota.console.access import Role, User
 from rota.console.accounts.audit import OK
 from rota.console.accounts.errors import AccountError
@@ -26,7 +26,7 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.settings import Settings
 
-Name = Annotated[str, typer.Argument(help="The account's name.", metavar="NAME")]
+Name = Annotated[str, Argument(help="The account's name.", metavar="NAME")]
 
 
 @dataclass(slots=True)

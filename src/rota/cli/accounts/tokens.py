@@ -2,10 +2,10 @@
 
 from typing import Annotated
 
-import typer
-
 from rota.cli.accounts.running import Command, print_result, run, when
+from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema, duration_option
+from rota.cli.parameters import Argument, Option
 from rota.console.accounts.io.audit import ID_MAX
 from rota.console.accounts.io.tokens import VALID_DAYS_MAX, Tokens
 from rota.console.accounts.records import NewToken, Token
@@ -13,17 +13,17 @@ from rota.formats.hints import ROTA
 from rota.formats.units import DAY_S
 from rota.io import terminal
 
-app = typer.Typer(help="Create, list and revoke API tokens.", no_args_is_help=True, rich_markup_mode=None)
+app = Group(help="Create, list and revoke API tokens.", short_help="Manage API tokens.")
 
 
 @app.command("create", short_help="Create an API token.")
 def create(  # noqa: PLR0917 - the options of a command
-    account: Annotated[str, typer.Argument(help="The account that the token acts as.", metavar="ACCOUNT")],
-    name: Annotated[str, typer.Option("--name", help="What the token is for.", metavar="TEXT")] = "API token",
-    role: Annotated[str | None, typer.Option("--role", help="A lower role than the account's.", metavar="ROLE")] = None,
-    tenant: Annotated[str | None, typer.Option("--tenant", help="Limit the token to this tenant.", metavar="T")] = None,
+    account: Annotated[str, Argument(help="The account that the token acts as.", metavar="ACCOUNT")],
+    name: Annotated[str, Option("--name", help="What the token is for.", metavar="TEXT")] = "API token",
+    role: Annotated[str | None, Option("--role", help="A lower role than the account's.", metavar="ROLE")] = None,
+    tenant: Annotated[str | None, Option("--tenant", help="Limit the token to this tenant.", metavar="T")] = None,
     payloads: Annotated[
-        bool | None, typer.Option("--payloads/--no-payloads", help="Whether it may see payloads. Default: as ACCOUNT.")
+        bool | None, Option("--payloads/--no-payloads", help="Whether it may see payloads. Default: as ACCOUNT.")
     ] = None,
     days: Annotated[
         float | None,
@@ -54,7 +54,7 @@ def create(  # noqa: PLR0917 - the options of a command
 
 @app.command("list")
 def list_tokens(
-    account: Annotated[str | None, typer.Argument(help="Only this account's tokens.", metavar="ACCOUNT")] = None,
+    account: Annotated[str | None, Argument(help="Only this account's tokens.", metavar="ACCOUNT")] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -84,7 +84,7 @@ def list_tokens(
 @app.command("revoke")
 def revoke(
     token_id: Annotated[
-        int, typer.Argument(help="The ID that rota accounts token list shows.", metavar="ID", min=1, max=ID_MAX)
+        int, Argument(help="The ID that rota accounts token list shows.", metavar="ID", min=1, max=ID_MAX)
     ],
     as_json: Json = False,
     dsn: Dsn = None,

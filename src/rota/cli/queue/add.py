@@ -11,12 +11,12 @@ from datetime import datetime
 from typing import Annotated, Any, Final
 from uuid import UUID
 
-import typer
 from msgspec import structs
 
 from rota.app import App
 from rota.cli import database_option
 from rota.cli.options import Dsn, Json, Schema, duration_option, load_app, program_name, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import job_flags, job_ids, json_input
 from rota.cli.queue.job_builder import JobBuilder
 from rota.cli.queue.names import warn_about_unknown_kinds
@@ -41,13 +41,13 @@ PIPE_WAIT_S: Final = 0.5
 
 
 def add(  # noqa: PLR0917 - the options of a command
-    kind: Annotated[str | None, typer.Argument(help="The task's name.", metavar="TASK")] = None,
+    kind: Annotated[str | None, Argument(help="The task's name.", metavar="TASK")] = None,
     payload: Annotated[
-        str | None, typer.Argument(help="The payload as JSON, or - for standard input.", metavar="JSON")
+        str | None, Argument(help="The payload as JSON, or - for standard input.", metavar="JSON")
     ] = None,
     file: Annotated[
         str | None,
-        typer.Option("--file", "-f", help="Read JSON or JSON lines from a file; - is standard input.", metavar="FILE"),
+        Option("--file", "-f", help="Read JSON or JSON lines from a file; - is standard input.", metavar="FILE"),
     ] = None,
     priority: job_flags.Priority = 0,
     queue: job_flags.Queue = None,
@@ -66,33 +66,33 @@ def add(  # noqa: PLR0917 - the options of a command
         datetime | None, job_flags.time_option("--run-after", help="Start at this time: 2030-01-31T14:00Z.")
     ] = None,
     delay_s: Annotated[float | None, duration_option("--delay", help="Start after this time: 90s, 15m, 2h.")] = None,
-    tenant: Annotated[str | None, typer.Option("--tenant", help="The job's tenant.", metavar="T")] = None,
+    tenant: Annotated[str | None, Option("--tenant", help="The job's tenant.", metavar="T")] = None,
     dedupe_key: Annotated[
         str | None,
-        typer.Option("--key", help="Add no job while one with this key is queued or running.", metavar="KEY"),
+        Option("--key", help="Add no job while one with this key is queued or running.", metavar="KEY"),
     ] = None,
     dedupe_scope: Annotated[
-        str | None, typer.Option("--dedupe-scope", help=f"The scope of --key: {job_flags.SCOPES}.", metavar="SCOPE")
+        str | None, Option("--dedupe-scope", help=f"The scope of --key: {job_flags.SCOPES}.", metavar="SCOPE")
     ] = None,
     dedupe_window_s: Annotated[
         float | None, duration_option("--dedupe-window", help="A throttle's window, or a debounce's longest delay.")
     ] = None,
-    parent_id: Annotated[UUID | None, typer.Option("--parent", help="The full ID of its parent.", metavar="ID")] = None,
+    parent_id: Annotated[UUID | None, Option("--parent", help="The full ID of its parent.", metavar="ID")] = None,
     after: Annotated[
         list[str] | None,
-        typer.Option("--after", help="Start only once this job has ended. May be repeated.", metavar="ID"),
+        Option("--after", help="Start only once this job has ended. May be repeated.", metavar="ID"),
     ] = None,
     if_failed: Annotated[
         str,
-        typer.Option("--if-failed", help="If a job of --after does not succeed: cancel or run.", metavar="RULE"),
+        Option("--if-failed", help="If a job of --after does not succeed: cancel or run.", metavar="RULE"),
     ] = "cancel",
-    wait: Annotated[bool, typer.Option("--wait", help="Wait for the job to end, and print its result.")] = False,
+    wait: Annotated[bool, Option("--wait", help="Wait for the job to end, and print its result.")] = False,
     program: Annotated[
         str | None,
-        typer.Option("--app", help="Your rota.App, to validate the jobs. Default: the setting app.", metavar="APP"),
+        Option("--app", help="Your rota.App, to validate the jobs. Default: the setting app.", metavar="APP"),
     ] = None,
     no_app: Annotated[
-        bool, typer.Option("--no-app", help="Ignore the setting app, as for a task of another program.")
+        bool, Option("--no-app", help="Ignore the setting app, as for a task of another program.")
     ] = False,
     as_json: Json = False,
     dsn: Dsn = None,

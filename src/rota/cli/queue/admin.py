@@ -3,10 +3,10 @@
 import asyncio
 from typing import Annotated
 
-import typer
 from rich.text import Text
 
 from rota.app import App
+from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.queue import job_ids
 from rota.formats.vocabulary import label
@@ -17,16 +17,7 @@ from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import EVERYTHING, Overview, Viewer
 from rota.queue.monitor.substates import Substate
 
-app = typer.Typer(
-    help="Count jobs by task and state, and list the latest failures.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
-
-
-@app.callback()
-def _root() -> None:
-    """Count jobs by task and state, and list the latest failures."""
+app = Group(help="Count jobs by task and state, and list the latest failures.")
 
 
 @app.command(short_help="Count jobs by task and state, and list recent failures.")

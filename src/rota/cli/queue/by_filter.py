@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-import typer
+import click
+from click.exceptions import Exit
 
 from rota.app import App
 from rota.cli import messages
@@ -58,7 +59,7 @@ class FilterCommand:
 
         Raises:
             SettingsError: The action applies to none of the states, or confirmation cannot be asked for.
-            typer.Exit: The user declined, a job was refused, or a signal stopped the command.
+            Exit: The user declined, a job was refused, or a signal stopped the command.
         """
         actor = Actor(current_actor(), tenant=None)
         selected, excluded, counts = asyncio.run(self._count(actor))
@@ -82,9 +83,9 @@ class FilterCommand:
             raise
         self._report(counts, outcomes, interrupted=not finished)
         if not finished:
-            raise typer.Exit(INTERRUPTED)
+            raise Exit(INTERRUPTED)
         if any(outcome not in CHANGES and outcome not in HARMLESS for outcome in outcomes):
-            raise typer.Exit(1)
+            raise Exit(1)
 
     async def _count(self, actor: Actor) -> tuple[SearchFilter, set[JobId], Counter[State]]:
         """Returns the filter as of now, the runs of schedules that it spares, and the matching jobs by state."""
@@ -147,8 +148,8 @@ class FilterCommand:
         question = f"{self.action.capitalize()} {jobs}?"
         if self.action is Action.DELETE:
             question += " This cannot be undone."
-        if not typer.confirm(question, err=True):
-            raise typer.Exit(1)
+        if not click.confirm(question, err=True):
+            raise Exit(1)
 
     async def _apply(
         self, selected: SearchFilter, excluded: set[JobId], actor: Actor, total: int, outcomes: Counter[ActionOutcome]

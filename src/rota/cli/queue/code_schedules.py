@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-import typer
+from click.exceptions import Exit
 from rich.text import Text
 
 from rota.app import App
@@ -79,7 +79,7 @@ async def resume(program: App, name: str, *, as_json: bool) -> None:
         outcome = "is resumed" if was_paused else "was not paused"
         terminal.out.print(terminal.plain(f"{name} {outcome}."))
     if not was_paused:
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 async def _require(program: App, name: str) -> None:

@@ -4,10 +4,11 @@ import asyncio
 from typing import Annotated
 
 import msgspec
-import typer
+from click.exceptions import Exit
 
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import audit, json_input
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.retries import KeepSignals, checked_choice
@@ -25,13 +26,13 @@ from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX
 
 
 def correct(  # noqa: PLR0917 - the options of a command
-    job_id: Annotated[str, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
-    payload: Annotated[str, typer.Argument(help="The whole new payload, or - for standard input.", metavar="JSON")],
-    restart: Annotated[bool, typer.Option("--restart", help="Run all steps again.")] = False,
+    job_id: Annotated[str, Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
+    payload: Annotated[str, Argument(help="The whole new payload, or - for standard input.", metavar="JSON")],
+    restart: Annotated[bool, Option("--restart", help="Run all steps again.")] = False,
     from_step: Annotated[
-        str | None, typer.Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
+        str | None, Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
     ] = None,
-    keep_steps: Annotated[bool, typer.Option("--keep-steps", help="Continue with the steps' old results.")] = False,
+    keep_steps: Annotated[bool, Option("--keep-steps", help="Continue with the steps' old results.")] = False,
     keep_signals: KeepSignals = False,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -75,7 +76,7 @@ def correct(  # noqa: PLR0917 - the options of a command
         else:
             terminal.write(f"{job.id} is queued with the new payload\n")
         if refusal is not None:
-            raise typer.Exit(1)
+            raise Exit(1)
 
     asyncio.run(run())
 

@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 from typing import Annotated
 
 import msgspec
-import typer
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue.filters import parse_error_group
 from rota.cli.queue.history import print_traceback
 from rota.cli.queue.pause import with_app
@@ -22,7 +22,7 @@ from rota.queue.monitor.overview import EVERYTHING
 
 def errors(  # noqa: PLR0917 - the options of a command
     fingerprint: Annotated[
-        str | None, typer.Argument(help="Show this group, with a traceback and its newest jobs.", metavar="GROUP")
+        str | None, Argument(help="Show this group, with a traceback and its newest jobs.", metavar="GROUP")
     ] = None,
     kind: Annotated[str | None, filter_option("--task", help="Only groups of this task.", metavar="TASK")] = None,
     tenant: Annotated[
@@ -32,16 +32,12 @@ def errors(  # noqa: PLR0917 - the options of a command
         float | None,
         duration_option("--since", help="Only groups seen in this time, such as 1h.", high=terminal.AGE_MAX_S),
     ] = None,
-    failed: Annotated[bool, typer.Option("--failed", help="Only groups with jobs that have failed for good.")] = False,
+    failed: Annotated[bool, Option("--failed", help="Only groups with jobs that have failed for good.")] = False,
     order: Annotated[
         ErrorOrder,
-        typer.Option(
-            "--order", case_sensitive=False, metavar="FIELD", help="Sort by last_seen, first_seen, tries or failed."
-        ),
-    ] = (ErrorOrder.LAST_SEEN),
-    limit: Annotated[
-        int, typer.Option("--limit", min=1, max=10_000, metavar="N", help="The most groups to list.")
-    ] = 50,
+        Option("--order", metavar="FIELD", help="Sort by last_seen (the default), first_seen, tries or failed."),
+    ] = ErrorOrder.LAST_SEEN,
+    limit: Annotated[int, Option("--limit", min=1, max=10_000, metavar="N", help="The most groups to list.")] = 50,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,

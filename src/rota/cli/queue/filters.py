@@ -6,9 +6,8 @@ from datetime import datetime
 from functools import partial
 from typing import Annotated
 
-import typer
-
 from rota.cli.options import filter_option
+from rota.cli.parameters import Option
 from rota.cli.queue.names import parse_states
 from rota.errors import SettingsError
 from rota.formats.vocabulary import label
@@ -37,20 +36,18 @@ Tenant = Annotated[str | None, _tenant(changes=True)]
 Worker = Annotated[str | None, _worker(changes=True)]
 States = Annotated[
     list[str] | None,
-    typer.Option(
+    Option(
         "--state",
         help=f"Only jobs in these states, comma-separated: {', '.join(map(label, State))}. "
         "A queued job that is not due is also retrying, suspended, waiting_for_key or scheduled.",
         metavar="STATE",
     ),
 ]
-Older = Annotated[
-    str | None, typer.Option("--older", help="Only jobs older than this: 90s, 15m, 2h, 3d.", metavar="AGE")
-]
-Newer = Annotated[str | None, typer.Option("--since", help="Only jobs newer than this.", metavar="AGE")]
+Older = Annotated[str | None, Option("--older", help="Only jobs older than this: 90s, 15m, 2h, 3d.", metavar="AGE")]
+Newer = Annotated[str | None, Option("--since", help="Only jobs newer than this.", metavar="AGE")]
 Payload = Annotated[
     list[str] | None,
-    typer.Option(
+    Option(
         "--payload",
         help="Only jobs whose payload has this value, such as order.id=42. May be repeated.",
         metavar="FIELD=VALUE",
@@ -58,14 +55,14 @@ Payload = Annotated[
 ]
 Metadata = Annotated[
     list[str] | None,
-    typer.Option(
+    Option(
         "--metadata",
         help="Only jobs whose metadata has this value, such as user_id=7. May be repeated.",
         metavar="FIELD=VALUE",
     ),
 ]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
-DryRun = Annotated[bool, typer.Option("--dry-run", help="Only count the jobs that match the filter.")]
+Yes = Annotated[bool, Option("--yes", "-y", help="Do not ask for confirmation.")]
+DryRun = Annotated[bool, Option("--dry-run", help="Only count the jobs that match the filter.")]
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,38 +5,39 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Any, get_args
 
+import click
 import msgspec
-import typer
 
 from rota.cli.options import duration_option
+from rota.cli.parameters import Option
 from rota.cli.queue.job_builder import JobFields
 from rota.cli.queue.limit import parse_rate
 from rota.errors import SettingsError
 from rota.queue.arguments.option_fields import FIELDS, DedupeScope
 
 SCOPES = ", ".join(get_args(DedupeScope))
-Priority = Annotated[int, typer.Option("--priority", help="Higher priorities run first.", metavar="N")]
+Priority = Annotated[int, Option("--priority", help="Higher priorities run first.", metavar="N")]
 MaxTries = Annotated[
-    int | None, typer.Option("--max-tries", min=1, max=1000, help="Tries before the job fails.", metavar="N")
+    int | None, Option("--max-tries", min=1, max=1000, help="Tries before the job fails.", metavar="N")
 ]
 Timeout = Annotated[float | None, duration_option("--timeout", help="The time limit of each try.")]
-Queue = Annotated[str | None, typer.Option("--queue", help="The job's queue.", metavar="NAME")]
+Queue = Annotated[str | None, Option("--queue", help="The job's queue.", metavar="NAME")]
 Expires = Annotated[
     float | None, duration_option("--expires", help="Expire the job unless it starts within this time.")
 ]
 OrderKey = Annotated[
-    str | None, typer.Option("--order-key", help="Run it after the earlier jobs with this key.", metavar="KEY")
+    str | None, Option("--order-key", help="Run it after the earlier jobs with this key.", metavar="KEY")
 ]
 LimitKey = Annotated[
-    str | None, typer.Option("--limit-key", help="The key for --key-concurrency and --key-rate.", metavar="KEY")
+    str | None, Option("--limit-key", help="The key for --key-concurrency and --key-rate.", metavar="KEY")
 ]
 KeyConcurrency = Annotated[
-    int | None, typer.Option("--key-concurrency", help="The most running jobs of the limit key.", metavar="N")
+    int | None, Option("--key-concurrency", help="The most running jobs of the limit key.", metavar="N")
 ]
 KeyRate = Annotated[
-    str | None, typer.Option("--key-rate", help="The most starts of the limit key: 5/s, 100/15m.", metavar="N/TIME")
+    str | None, Option("--key-rate", help="The most starts of the limit key: 5/s, 100/15m.", metavar="N/TIME")
 ]
-Metadata = Annotated[str | None, typer.Option("--metadata", help="The job's metadata, as an object.", metavar="JSON")]
+Metadata = Annotated[str | None, Option("--metadata", help="The job's metadata, as an object.", metavar="JSON")]
 
 
 def time_option(name: str, *, help: str) -> Any:
@@ -47,9 +48,9 @@ def time_option(name: str, *, help: str) -> Any:
             time = datetime.fromisoformat(text.strip().upper().replace(" UTC", "Z"))
             if time.tzinfo:
                 return time
-        raise typer.BadParameter(f"{text!r}: use a time with its offset, such as 2030-01-31T14:00Z or …T15:00+01:00.")
+        raise click.BadParameter(f"{text!r}: use a time with its offset, such as 2030-01-31T14:00Z or …T15:00+01:00.")
 
-    return typer.Option(name, parser=parse, help=help, metavar="WHEN")
+    return Option(name, type=parse, help=help, metavar="WHEN")
 
 
 def fields_of(kind: str, arguments: Mapping[str, Any]) -> JobFields:

@@ -5,11 +5,12 @@ from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
 from uuid import UUID
 
-import typer
 from rich.text import Text
 
+from rota.cli.commands import Group
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import filters, history, job_ids, moving, retries, signals, streams, timeline
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.names import warn_about_unknown_kinds
@@ -36,12 +37,8 @@ from rota.queue.monitor.substates import Substate
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 from rota.queue.payloads.codec import readable
 
-app = typer.Typer(
-    help="Add, list, inspect, retry, cancel and delete jobs.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
-Ids = Annotated[list[str], typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
+app = Group(help="Add, list, inspect, retry, cancel and delete jobs.")
+Ids = Annotated[list[str], Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
 
 
 @app.command("list")
@@ -57,17 +54,17 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     worker: filters.ListedWorker = None,
     scan: Annotated[
         int,
-        typer.Option(
+        Option(
             "--scan",
             min=1,
             help="With --payload, --metadata, --worker or --queue: stop after this many jobs.",
             metavar="N",
         ),
     ] = 50_000,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=10_000, help="The page size.", metavar="N")] = 20,
+    limit: Annotated[int, Option("--limit", min=1, max=10_000, help="The page size.", metavar="N")] = 20,
     cursor: Annotated[
         str | None,
-        typer.Option("--cursor", help="Show the next page, starting after this job.", metavar="ID"),
+        Option("--cursor", help="Show the next page, starting after this job.", metavar="ID"),
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -157,8 +154,8 @@ def _print_how_to_continue(page: SearchPage) -> None:
 @app.command(short_help="Show jobs in full, with their steps, tries and logs.")
 def show(  # noqa: PLR0917 - the options of a command
     ids: Ids,
-    logs: Annotated[bool, typer.Option("--logs", help="Also show what the task logged.")] = False,
-    everything: Annotated[bool, typer.Option("--all", help="List all steps and related jobs, as --json does.")] = False,
+    logs: Annotated[bool, Option("--logs", help="Also show what the task logged.")] = False,
+    everything: Annotated[bool, Option("--all", help="List all steps and related jobs, as --json does.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -209,12 +206,12 @@ def show(  # noqa: PLR0917 - the options of a command
 @app.command(short_help="Run failed or cancelled jobs again.")
 def retry(  # noqa: PLR0917 - the options of a command
     ids: Annotated[
-        list[str] | None, typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")
+        list[str] | None, Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")
     ] = None,
-    failed: Annotated[bool, typer.Option("--failed", help="Retry all failed jobs instead of given ids.")] = False,
+    failed: Annotated[bool, Option("--failed", help="Retry all failed jobs instead of given ids.")] = False,
     error_group: Annotated[
         str | None,
-        typer.Option("--error-group", help="Retry the failed jobs of a group that rota errors lists.", metavar="GROUP"),
+        Option("--error-group", help="Retry the failed jobs of a group that rota errors lists.", metavar="GROUP"),
     ] = None,
     state: filters.States = None,
     kind: filters.Kinds = None,
@@ -225,20 +222,20 @@ def retry(  # noqa: PLR0917 - the options of a command
     worker: filters.Worker = None,
     since: Annotated[
         str | None,
-        typer.Option("--since", help="Only jobs that ended within 90s, 15m, 2h, 3d.", metavar="AGE"),
+        Option("--since", help="Only jobs that ended within 90s, 15m, 2h, 3d.", metavar="AGE"),
     ] = None,
     yes: filters.Yes = False,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the plan.")] = False,
+    dry_run: Annotated[bool, Option("--dry-run", help="Only show the plan.")] = False,
     from_step: Annotated[
-        str | None, typer.Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
+        str | None, Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
     ] = None,
-    restart: Annotated[bool, typer.Option("--restart", help="Run all steps again.")] = False,
+    restart: Annotated[bool, Option("--restart", help="Run all steps again.")] = False,
     keep_steps: Annotated[
-        bool, typer.Option("--keep-steps", help="Continue even if steps have run after the failure.")
+        bool, Option("--keep-steps", help="Continue even if steps have run after the failure.")
     ] = False,
     keep_signals: retries.KeepSignals = False,
     dependents: Annotated[
-        bool, typer.Option("--dependents", help="Also retry cancelled dependents and failed parents.")
+        bool, Option("--dependents", help="Also retry cancelled dependents and failed parents.")
     ] = False,
     as_json: Json = False,
     dsn: Dsn = None,

@@ -3,11 +3,12 @@
 from typing import Annotated
 
 import msgspec
-import typer
 from rich.text import Text
 
 from rota.app import App
+from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import audit
 from rota.cli.queue.limit import parse_rate
 from rota.cli.queue.pause import with_app
@@ -21,17 +22,13 @@ from rota.queue.monitor.io.keys import key_backlogs, limit_backlog
 from rota.queue.monitor.keys import KEYS_MAX, KEYS_SHOWN, KeyBacklog, describe_change
 from rota.queue.payloads.codec import check_text
 
-app = typer.Typer(
-    help="List the keys that jobs wait for, and change their limits.", no_args_is_help=True, rich_markup_mode=None
-)
+app = Group(help="List the keys that jobs wait for, and change their limits.")
 
 
 @app.command("list", short_help="List the longest backlogs, and what holds each key.")
 def list_keys(
-    key: Annotated[str | None, typer.Argument(help="Show only this key.", metavar="KEY")] = None,
-    limit: Annotated[
-        int, typer.Option("--limit", min=1, max=KEYS_MAX, help="The most keys.", metavar="N")
-    ] = KEYS_SHOWN,
+    key: Annotated[str | None, Argument(help="Show only this key.", metavar="KEY")] = None,
+    limit: Annotated[int, Option("--limit", min=1, max=KEYS_MAX, help="The most keys.", metavar="N")] = KEYS_SHOWN,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -57,12 +54,12 @@ def list_keys(
 
 @app.command("limit", short_help="Change a key's limit for the jobs that are already queued.")
 def set_limit(  # noqa: PLR0917 - the options of a command
-    key: Annotated[str, typer.Argument(help="The key of a KeyLimit.", metavar="KEY")],
+    key: Annotated[str, Argument(help="The key of a KeyLimit.", metavar="KEY")],
     concurrency: Annotated[
-        int | None, typer.Option("--concurrency", help="The most jobs that run at once.", metavar="N")
+        int | None, Option("--concurrency", help="The most jobs that run at once.", metavar="N")
     ] = None,
     rate: Annotated[
-        str | None, typer.Option("--rate", help="The most jobs that start in a time: 5/s, 100/15m.", metavar="N/TIME")
+        str | None, Option("--rate", help="The most jobs that start in a time: 5/s, 100/15m.", metavar="N/TIME")
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,

@@ -4,11 +4,11 @@ import re
 from typing import Annotated
 
 import msgspec
-import typer
 
 from rota.app import App
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import audit
 from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.cli.queue.pause import with_app
@@ -25,17 +25,17 @@ from rota.queue.payloads.codec import check_text
 
 
 def limit(  # noqa: PLR0917 - the options of a command
-    kind: Annotated[str | None, typer.Argument(help="A task's name.", metavar="TASK")] = None,
+    kind: Annotated[str | None, Argument(help="A task's name.", metavar="TASK")] = None,
     worker_limit: Annotated[
-        int | None, typer.Option("--worker-limit", help="The most jobs that run at once, on each worker.", metavar="N")
+        int | None, Option("--worker-limit", help="The most jobs that run at once, on each worker.", metavar="N")
     ] = None,
     fleet_limit: Annotated[
-        int | None, typer.Option("--fleet-limit", help="The most jobs that run at once, on all workers.", metavar="N")
+        int | None, Option("--fleet-limit", help="The most jobs that run at once, on all workers.", metavar="N")
     ] = None,
     rate: Annotated[
-        str | None, typer.Option("--rate", help="The most jobs that start in a time: 5/s, 100/15m.", metavar="N/TIME")
+        str | None, Option("--rate", help="The most jobs that start in a time: 5/s, 100/15m.", metavar="N/TIME")
     ] = None,
-    reset: Annotated[bool, typer.Option("--reset", help="Return to the limits of the code.")] = False,
+    reset: Annotated[bool, Option("--reset", help="Return to the limits of the code.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,

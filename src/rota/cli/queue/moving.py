@@ -3,9 +3,10 @@
 from collections.abc import Sequence
 from typing import Annotated
 
-import typer
+from click.exceptions import Exit
 
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.parameters import Option
 from rota.cli.queue import filters
 from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.job_ids import find
@@ -24,13 +25,13 @@ from rota.queue.new_job import check_times
 
 def move(  # noqa: PLR0917 - the options of a command
     ids: Ids = None,
-    to_queue: Annotated[str | None, typer.Option("--to-queue", help="The new queue.", metavar="Q")] = None,
+    to_queue: Annotated[str | None, Option("--to-queue", help="The new queue.", metavar="Q")] = None,
     priority: Annotated[
-        int | None, typer.Option("--priority", help="The new priority; higher runs first.", metavar="N")
+        int | None, Option("--priority", help="The new priority; higher runs first.", metavar="N")
     ] = None,
     delay: Annotated[
         str | None,
-        typer.Option("--delay", help="The new delay from now: 90s, 15m, 2h, 3d. 0s means at once.", metavar="TIME"),
+        Option("--delay", help="The new delay from now: 90s, 15m, 2h, 3d. 0s means at once.", metavar="TIME"),
     ] = None,
     queue: filters.Queues = None,
     kind: filters.Kinds = None,
@@ -93,7 +94,7 @@ def move(  # noqa: PLR0917 - the options of a command
                 outcome = _describe(row, states.get(row.id), waits.get(row.id))
                 terminal.out.print(terminal.plain(f"{row.id} {outcome}"), soft_wrap=True)
         if any(states.get(row.id) is not State.QUEUED for row in found):
-            raise typer.Exit(1)
+            raise Exit(1)
 
     run_on_store(work, dsn=dsn, schema=schema, ids=ids)
 

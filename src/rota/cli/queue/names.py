@@ -4,7 +4,7 @@ import difflib
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-import typer
+import click
 
 from rota.cli.messages import warn
 from rota.formats.vocabulary import label
@@ -42,7 +42,7 @@ def parse_states(values: Iterable[str]) -> tuple[State | Substate, ...]:
     """Reads the values of `--state`: names or synonyms of states, in any case, separated by commas.
 
     Raises:
-        typer.BadParameter: A word is not a state.
+        click.BadParameter: A word is not a state.
     """
     states = []
     for value in values:
@@ -50,7 +50,7 @@ def parse_states(values: Iterable[str]) -> tuple[State | Substate, ...]:
         for word in words or [value]:  # An empty value is an error.
             if word.lower() not in _STATES:
                 known = ", ".join(map(label, _SYNONYMS))
-                raise typer.BadParameter(
+                raise click.BadParameter(
                     f"{word!r} is not one of {known}.{suggestion(word, _STATES)}", param_hint="'--state'"
                 )
             states.append(_STATES[word.lower()])

@@ -4,11 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Annotated, Any
 
-import typer
+from click.exceptions import Exit
 
 from rota.app import App
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue.filters import parse_age
 from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.errors import SettingsError
@@ -22,7 +23,7 @@ from rota.queue.pause import Pause, PauseScope
 
 Kind = Annotated[
     str | None,
-    typer.Argument(help="A task, or a schedule in the code. If none has that name, a queue.", metavar="TASK"),
+    Argument(help="A task, or a schedule in the code. If none has that name, a queue.", metavar="TASK"),
 ]
 Queue = Annotated[
     str | None,
@@ -35,11 +36,11 @@ Machine = Annotated[
     str | None,
     filter_option("--machine", help="A resting exec server or runner: see rota doctor.", metavar="NAME", changes=True),
 ]
-All = Annotated[bool, typer.Option("--all", help="All jobs.")]
-Note = Annotated[str | None, typer.Option("--note", help="The reason, which is shown with the pause.", metavar="TEXT")]
+All = Annotated[bool, Option("--all", help="All jobs.")]
+Note = Annotated[str | None, Option("--note", help="The reason, which is shown with the pause.", metavar="TEXT")]
 For = Annotated[
     str | None,
-    typer.Option("--for", help="How long to pause: 90s, 15m, 2h, 3d. Default: until resumed.", metavar="TIME"),
+    Option("--for", help="How long to pause: 90s, 15m, 2h, 3d. Default: until resumed.", metavar="TIME"),
 ]
 
 
@@ -113,7 +114,7 @@ def resume(  # noqa: PLR0917 - the options of a command
             else:
                 hint = _similar_pause(before, kind, queue, tenant)
                 terminal.out.print(terminal.plain(f"That was not paused.{hint} `{ROTA} pause` lists the pauses."))
-            raise typer.Exit(1)
+            raise Exit(1)
         if as_json:
             terminal.print_json(plain(ended))
         else:
@@ -165,7 +166,7 @@ async def _resume_machine(program: App, machine: str, *, as_json: bool) -> None:
         hint = suggestion(machine, [row.machine for row in await store.resting()])
         terminal.out.print(terminal.plain(f"That machine is not resting.{hint} `{ROTA} doctor` lists those that are."))
     if not services:
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:

@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Annotated, Final
 
-import typer
+from click.exceptions import Exit
 
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import filters
 from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.job_ids import find
@@ -21,18 +22,18 @@ from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
 from rota.queue.payloads.codec import check_text
 
-Ids = Annotated[list[str] | None, typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
-Everything = Annotated[bool, typer.Option("--all", help="Select all jobs, without a filter.")]
+Ids = Annotated[list[str] | None, Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
+Everything = Annotated[bool, Option("--all", help="Select all jobs, without a filter.")]
 _COMPENSATES: Final = "was asked to compensate, and is cancelled after that. --force ends it without compensation."
 
 
 def cancel(  # noqa: PLR0917 - the options of a command
     ids: Ids = None,
     reason: Annotated[
-        str, typer.Option("--reason", help="The reason, which is stored with the job.", metavar="TEXT")
+        str, Option("--reason", help="The reason, which is stored with the job.", metavar="TEXT")
     ] = "Cancelled by an operator",
-    children: Annotated[bool, typer.Option("--children", help="With ids: also cancel the jobs' descendants.")] = False,
-    force: Annotated[bool, typer.Option("--force", help="With ids: skip or interrupt the jobs' compensation.")] = False,
+    children: Annotated[bool, Option("--children", help="With ids: also cancel the jobs' descendants.")] = False,
+    force: Annotated[bool, Option("--force", help="With ids: skip or interrupt the jobs' compensation.")] = False,
     kind: filters.Kinds = None,
     queue: filters.Queues = None,
     state: filters.States = None,
@@ -155,7 +156,7 @@ async def _cancel_each(
         if descendants:
             _print_descendants(Counter(descendants.values()))
     if any(row.id not in states for row in found) and not descendants:
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 async def _describe_cancel(store: Store, row: JobRow, state: State | None, *, force: bool) -> str:
@@ -188,4 +189,4 @@ async def _delete_each(store: Store, ids: Sequence[str], *, as_json: bool) -> No
             words = CHANGES.get(result.outcome) or f"not deleted: {REFUSALS[result.outcome]}"
             terminal.out.print(f"{result.id} was {words}", soft_wrap=True)
     if any(result.outcome not in CHANGES for result in results):
-        raise typer.Exit(1)
+        raise Exit(1)

@@ -6,9 +6,10 @@ from dataclasses import dataclass, field
 from typing import Annotated
 
 import msgspec
-import typer
+from click.exceptions import Exit
 
 from rota.cli.options import confirm
+from rota.cli.parameters import Option
 from rota.cli.queue.by_filter import FilterCommand
 from rota.cli.queue.names import suggestion
 from rota.errors import SettingsError, StepError
@@ -30,7 +31,7 @@ from rota.queue.payloads.codec import check_text
 from rota.settings import shortened
 
 KeepSignals = Annotated[
-    bool, typer.Option("--keep-signals", help="With --restart or --from-step, keep the signals that the job received.")
+    bool, Option("--keep-signals", help="With --restart or --from-step, keep the signals that the job received.")
 ]
 
 RUNNER_REASON = "a runner job has one terminal state; retry the job that opened the session, or create a new one"
@@ -105,7 +106,7 @@ async def retry_each(
         if dry_run:
             _print("Dry run: nothing was changed.")
     if not dry_run and not _are_all_queued(reported, dependents, with_dependents=with_dependents):
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 def _print_dependents(plans: Sequence[RetryPlan], *, with_dependents: bool, dry_run: bool) -> None:
@@ -212,7 +213,7 @@ class RetryMatching(FilterCommand):
         if not self.as_json:
             _print_plans("Dependents", self.left, _describe)
         if self.left:
-            raise typer.Exit(1)
+            raise Exit(1)
 
     def _summary(
         self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool

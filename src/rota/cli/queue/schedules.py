@@ -7,12 +7,13 @@ import asyncio
 from typing import Annotated, Final
 
 import msgspec
-import typer
 
 from rota.app import App
 from rota.cli import database_option
+from rota.cli.commands import Group
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, duration_option, program_name
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import audit, code_schedules, job_flags
 from rota.cli.queue.add import app_for_jobs, job_from_argument
 from rota.cli.queue.job_builder import JobBuilder
@@ -29,25 +30,21 @@ NAMESAKES_MAX: Final = 10_000
 """The most stored schedules that are read to see whether a tenant's has the name of one in the code."""
 _IN_CODE: Final = {"run": code_schedules.run, "pause": code_schedules.pause, "resume": code_schedules.resume}
 
-app = typer.Typer(
-    help="Manage schedules: those in the code (@app.every, @app.cron), and those stored in the database.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
-Name = Annotated[str, typer.Argument(help="The schedule's name.", metavar="NAME")]
-Tenant = Annotated[str | None, typer.Option("--tenant", help="The schedule's tenant.", metavar="T")]
+app = Group(help="Manage schedules: those in the code (@app.every, @app.cron), and those stored in the database.")
+Name = Annotated[str, Argument(help="The schedule's name.", metavar="NAME")]
+Tenant = Annotated[str | None, Option("--tenant", help="The schedule's tenant.", metavar="T")]
 InCode = Annotated[
-    bool, typer.Option("--in-code", help="Only schedules in the code. Without it, --json covers only stored ones.")
+    bool, Option("--in-code", help="Only schedules in the code. Without it, --json covers only stored ones.")
 ]
 
 
 @app.command("set", short_help="Create or replace a stored schedule.")
 def set_schedule(  # noqa: PLR0917 - the options of a command
     name: Name,
-    kind: Annotated[str, typer.Argument(help="The task's name.", metavar="TASK")],
-    payload: Annotated[str | None, typer.Argument(help="The payload or the task's arguments.", metavar="JSON")] = None,
-    cron: Annotated[str | None, typer.Option("--cron", help="A cron expression.", metavar="LINE")] = None,
-    tz: Annotated[str | None, typer.Option("--tz", help="Its time zone. Default: UTC.", metavar="ZONE")] = None,
+    kind: Annotated[str, Argument(help="The task's name.", metavar="TASK")],
+    payload: Annotated[str | None, Argument(help="The payload or the task's arguments.", metavar="JSON")] = None,
+    cron: Annotated[str | None, Option("--cron", help="A cron expression.", metavar="LINE")] = None,
+    tz: Annotated[str | None, Option("--tz", help="Its time zone. Default: UTC.", metavar="ZONE")] = None,
     every: Annotated[float | None, duration_option("--every", help="An interval instead: 90s, 15m, 2h.")] = None,
     tenant: Tenant = None,
     priority: job_flags.Priority = 0,
@@ -62,10 +59,10 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     expires_s: job_flags.Expires = None,
     program: Annotated[
         str | None,
-        typer.Option("--app", help="Your rota.App, to validate the job. Default: the setting app.", metavar="APP"),
+        Option("--app", help="Your rota.App, to validate the job. Default: the setting app.", metavar="APP"),
     ] = None,
     no_app: Annotated[
-        bool, typer.Option("--no-app", help="Ignore the setting app, as for a task of another program.")
+        bool, Option("--no-app", help="Ignore the setting app, as for a task of another program.")
     ] = False,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -103,10 +100,10 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
 
 @app.command("list", short_help="List the schedules, with the next run of each.")
 def list_schedules(  # noqa: PLR0917 - the options of a command
-    prefix: Annotated[str, typer.Argument(help="The beginning of their names.", metavar="PREFIX")] = "",
-    tenant: Annotated[str | None, typer.Option("--tenant", help="Only this tenant's.", metavar="T")] = None,
+    prefix: Annotated[str, Argument(help="The beginning of their names.", metavar="PREFIX")] = "",
+    tenant: Annotated[str | None, Option("--tenant", help="Only this tenant's.", metavar="T")] = None,
     limit: Annotated[
-        int, typer.Option("--limit", min=1, max=1_000_000, help="The most stored schedules to list.", metavar="N")
+        int, Option("--limit", min=1, max=1_000_000, help="The most stored schedules to list.", metavar="N")
     ] = 100,
     in_code: InCode = False,
     as_json: Json = False,

@@ -7,11 +7,12 @@ from contextlib import asynccontextmanager
 from typing import Annotated, Any, Final
 
 import msgspec
-import typer
+from click.exceptions import Exit
 
 from rota.app import App
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue import json_input
 from rota.cli.queue.job_ids import find, holder_of
 from rota.cli.queue.running import opened_app
@@ -35,22 +36,18 @@ _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 
 
 _Id = Annotated[
-    str | None, typer.Argument(help="A job id, or its first digits (8 or more). Omit it with --key.", metavar="ID")
+    str | None, Argument(help="A job id, or its first digits (8 or more). Omit it with --key.", metavar="ID")
 ]
-_Key = Annotated[
-    str | None, typer.Option("--key", help="Send to the job that holds this uniqueness key.", metavar="KEY")
-]
-_AsText = Annotated[bool, typer.Option("--text", help="Send VALUE as a string, even if it is valid JSON.")]
+_Key = Annotated[str | None, Option("--key", help="Send to the job that holds this uniqueness key.", metavar="KEY")]
+_AsText = Annotated[bool, Option("--text", help="Send VALUE as a string, even if it is valid JSON.")]
 
 
 def signal(  # noqa: PLR0917 - the options of a command
     job_id: _Id = None,
-    name: Annotated[
-        str | None, typer.Argument(help="The name that the task gives to ctx.wait.", metavar="NAME")
-    ] = None,
+    name: Annotated[str | None, Argument(help="The name that the task gives to ctx.wait.", metavar="NAME")] = None,
     value: Annotated[
         str | None,
-        typer.Argument(help="JSON, plain text, or - for JSON on standard input. Default: true.", metavar="VALUE"),
+        Argument(help="JSON, plain text, or - for JSON on standard input. Default: true.", metavar="VALUE"),
     ] = None,
     key: _Key = None,
     as_text: _AsText = False,
@@ -75,15 +72,13 @@ def signal(  # noqa: PLR0917 - the options of a command
 
 def send(  # noqa: PLR0917 - the options of a command
     job_id: _Id = None,
-    name: Annotated[
-        str | None, typer.Argument(help="The topic that the task gives to ctx.receive.", metavar="NAME")
-    ] = None,
+    name: Annotated[str | None, Argument(help="The topic that the task gives to ctx.receive.", metavar="NAME")] = None,
     value: Annotated[
-        str | None, typer.Argument(help="JSON, plain text, or - for JSON on standard input.", metavar="VALUE")
+        str | None, Argument(help="JSON, plain text, or - for JSON on standard input.", metavar="VALUE")
     ] = None,
     key: _Key = None,
     idempotency_key: Annotated[
-        str | None, typer.Option("--idempotency-key", help="Send it only once per name and TEXT.", metavar="TEXT")
+        str | None, Option("--idempotency-key", help="Send it only once per name and TEXT.", metavar="TEXT")
     ] = None,
     as_text: _AsText = False,
     as_json: Json = False,
@@ -228,7 +223,7 @@ def _report(
     else:
         terminal.out.print(terminal.plain(f"{job.id} {outcome}"), soft_wrap=True)
     if not is_new:
-        raise typer.Exit(1)
+        raise Exit(1)
     if awaited and name not in awaited:
         close = similar_name(name, awaited)
         message = f"The job is waiting for {', '.join(awaited[:NAMES_SHOWN])}, not for {name}."

@@ -3,9 +3,10 @@
 import asyncio
 from typing import Annotated
 
-import typer
+from click.exceptions import Exit
 
 from rota.cli.options import Dsn, Json, Schema
+from rota.cli.parameters import Argument
 from rota.cli.queue import audit
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
@@ -14,7 +15,7 @@ from rota.queue.monitor.conditions import describe_skip
 
 
 def skip(
-    ids: Annotated[list[str], typer.Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")],
+    ids: Annotated[list[str], Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")],
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -41,4 +42,4 @@ def skip(
         return len(skipped) == len(jobs)
 
     if not asyncio.run(run()):
-        raise typer.Exit(1)
+        raise Exit(1)

@@ -5,9 +5,9 @@ import json
 from typing import Annotated, Any
 
 import msgspec
-import typer
 
 from rota.cli.options import Dsn, Schema
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
 from rota.formats.hints import ROTA
@@ -17,9 +17,9 @@ from rota.queue.streams import StreamTail
 
 
 def stream(
-    job_id: Annotated[str, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
-    offset: Annotated[int, typer.Option("--offset", min=0, help="Start at this item.", metavar="N")] = 0,
-    as_json: Annotated[bool, typer.Option("--json", help="Print each item as one line of JSON.")] = False,
+    job_id: Annotated[str, Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
+    offset: Annotated[int, Option("--offset", min=0, help="Start at this item.", metavar="N")] = 0,
+    as_json: Annotated[bool, Option("--json", help="Print each item as one line of JSON.")] = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:

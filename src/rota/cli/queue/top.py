@@ -9,12 +9,13 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Annotated
 
-import typer
+from click.exceptions import Exit
 from rich.console import Group
 from rich.text import Text
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, duration_option, read_settings
+from rota.cli.parameters import Option
 from rota.errors import DatabaseAway
 from rota.formats.durations import measured
 from rota.formats.text import visible
@@ -41,7 +42,7 @@ def top(
     every: Annotated[
         float, duration_option("--every", low=0.5, high=3600, help="Time between refreshes: seconds, or 500ms, 1m.")
     ] = 2.0,
-    once: Annotated[bool, typer.Option("--once", help="Print the view once and exit.")] = False,
+    once: Annotated[bool, Option("--once", help="Print the view once and exit.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -66,7 +67,7 @@ def top(
             else:
                 view = FullScreen(terminal.out)
                 status = await view.run(partial(_update, view, queries, program.target.shown, every))
-                raise typer.Exit(status)
+                raise Exit(status)
 
     # Ctrl-C is a normal way to quit.
     with contextlib.suppress(KeyboardInterrupt):

@@ -3,10 +3,11 @@
 import asyncio
 from typing import Annotated
 
-import typer
+from click.exceptions import Exit
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema
+from rota.cli.parameters import Argument
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
 from rota.io import terminal
@@ -16,10 +17,10 @@ from rota.queue.monitor.waits import describe_waits
 
 
 def wake(
-    job_id: Annotated[str, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
+    job_id: Annotated[str, Argument(help="A job id, or its first digits (8 or more).", metavar="ID")],
     name: Annotated[
         str | None,
-        typer.Argument(help="The name that the task gives to ctx.sleep. Default: all sleeps.", metavar="NAME"),
+        Argument(help="The name that the task gives to ctx.sleep. Default: all sleeps.", metavar="NAME"),
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -42,7 +43,7 @@ def wake(
             return woken
 
     if not asyncio.run(run()):
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 async def _why_not(program: App, job: JobRow, name: str | None) -> str:

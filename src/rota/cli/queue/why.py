@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Annotated, Any
 
-import typer
 from rich.text import Text
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema
+from rota.cli.parameters import Argument, Option
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
 from rota.errors import JobNotFound, SettingsError
@@ -56,11 +56,9 @@ class _Report:
 
 
 def why(
-    job_id: Annotated[
-        str | None, typer.Argument(help="A job id, or its first digits (8 or more).", metavar="ID")
-    ] = None,
+    job_id: Annotated[str | None, Argument(help="A job id, or its first digits (8 or more).", metavar="ID")] = None,
     key: Annotated[
-        str | None, typer.Option("--key", help="Explain the job that holds this uniqueness key.", metavar="KEY")
+        str | None, Option("--key", help="Explain the job that holds this uniqueness key.", metavar="KEY")
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,

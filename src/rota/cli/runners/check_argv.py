@@ -8,9 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated, Any, BinaryIO
 
+import click
 import msgspec
-import typer
 
+from rota.cli.parameters import Argument, Option
 from rota.errors import ArgvNotAllowed, SettingsError
 from rota.formats.hints import ROTA
 from rota.io.terminal import fail, write
@@ -44,18 +45,17 @@ class CheckLine(msgspec.Struct, frozen=True):
 def check_argv(
     source: Annotated[
         str,
-        typer.Argument(
+        Argument(
             help="ffmpeg or ffprobe, followed by -- and its arguments; or a file of JSON lines (- for stdin).",
             metavar="TOOL|FILE",
         ),
     ] = "-",
-    arguments: Annotated[list[str] | None, typer.Argument(help="The arguments, after --.", metavar="ARGS…")] = None,
+    arguments: Annotated[list[str] | None, Argument(help="The arguments, after --.", metavar="ARGS…")] = None,
     folder: Annotated[
         Path,
-        typer.Option(
+        Option(
             "--folder",
-            exists=True,
-            file_okay=False,
+            type=click.Path(exists=True, file_okay=False, path_type=Path),
             help="The session folder for a single command line.",
             metavar="DIR",
         ),

@@ -6,10 +6,11 @@ from decimal import Decimal
 from typing import Annotated
 from uuid import UUID
 
-import typer
+import click
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.parameters import Option
 from rota.cli.runners.devices import OptionalOrg
 from rota.io import terminal
 from rota.runners import pairing
@@ -21,14 +22,14 @@ from rota.settings import Settings
 
 def show_credits(
     org: OptionalOrg = None,
-    job: Annotated[UUID | None, typer.Option("--job", help="Show only this runner job.", metavar="ID")] = None,
+    job: Annotated[UUID | None, Option("--job", help="Show only this runner job.", metavar="ID")] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
     """Show the credits that unfinished runner jobs have reserved, and those that finished jobs were charged."""
     if org is not None and job is not None:
-        raise typer.BadParameter("Give --org or --job, not both.")
+        raise click.BadParameter("Give --org or --job, not both.")
     if org is not None:
         pairing.check_name("organisation", org)
     settings = read_settings(dsn=dsn, schema=schema)

@@ -4,25 +4,24 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Annotated
 
-import typer
-
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.runners import pairing
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.monitor.containers import ContainerSupport, short_digest, stored_support
 
-Org = Annotated[str, typer.Option("--org", help="The organisation.", metavar="ORG")]
+Org = Annotated[str, Option("--org", help="The organisation.", metavar="ORG")]
 OptionalOrg = Annotated[str | None, filter_option("--org", help="Show only this organisation.", metavar="ORG")]
-DeviceId = Annotated[str, typer.Argument(help="The device id, as shown by rota runner list.", metavar="DEVICE")]
+DeviceId = Annotated[str, Argument(help="The device id, as shown by rota runner list.", metavar="DEVICE")]
 
 
 def code(  # noqa: PLR0917 - the options of a command
     org: Org,
     name: Annotated[
-        str, typer.Option("--name", help="The device's name, unless it sends its own.", metavar="NAME")
+        str, Option("--name", help="The device's name, unless it sends its own.", metavar="NAME")
     ] = "desktop",
     minutes: Annotated[
         float,
@@ -101,7 +100,7 @@ def _container_cells(support: ContainerSupport | None) -> tuple[str, str, str]:
 
 def rename(
     device: DeviceId,
-    name: Annotated[str, typer.Argument(help="The new name.", metavar="NAME")],
+    name: Annotated[str, Argument(help="The new name.", metavar="NAME")],
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -132,9 +131,9 @@ def credential(
 
 
 def disable(
-    org: Annotated[str, typer.Argument(help="The organisation.", metavar="ORG")],
+    org: Annotated[str, Argument(help="The organisation.", metavar="ORG")],
     reason: Annotated[
-        str | None, typer.Option("--reason", help="A reason to record in the audit trail.", metavar="TEXT")
+        str | None, Option("--reason", help="A reason to record in the audit trail.", metavar="TEXT")
     ] = None,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -149,7 +148,7 @@ def disable(
 
 
 def enable(
-    org: Annotated[str, typer.Argument(help="The organisation.", metavar="ORG")],
+    org: Annotated[str, Argument(help="The organisation.", metavar="ORG")],
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -165,7 +164,7 @@ def audit(
         str | None, filter_option("--org", help="The organisation. Default: the pool.", metavar="ORG")
     ] = None,
     limit: Annotated[
-        int, typer.Option("--limit", min=1, max=1000, help="The most events to show, newest first.", metavar="N")
+        int, Option("--limit", min=1, max=1000, help="The most events to show, newest first.", metavar="N")
     ] = 50,
     as_json: Json = False,
     dsn: Dsn = None,

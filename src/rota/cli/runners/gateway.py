@@ -6,11 +6,12 @@ import socket
 from pathlib import Path
 from typing import Annotated
 
-import typer
+from click.exceptions import Exit
 
 from rota.app import App
 from rota.cli.health import ServiceHealth
 from rota.cli.options import Dsn, Schema, read_settings
+from rota.cli.parameters import Option
 from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
 from rota.io import terminal
@@ -27,13 +28,11 @@ from rota.settings import Settings
 def gateway(
     host: Annotated[
         str | None,
-        typer.Option(
-            "--host", help="The address to listen on. Default: ROTA_GATEWAY_HOST, or 127.0.0.1.", metavar="HOST"
-        ),
+        Option("--host", help="The address to listen on. Default: ROTA_GATEWAY_HOST, or 127.0.0.1.", metavar="HOST"),
     ] = None,
     port: Annotated[
         int | None,
-        typer.Option(
+        Option(
             "--port",
             min=0,
             max=65_535,
@@ -43,7 +42,7 @@ def gateway(
     ] = None,
     address_file: Annotated[
         Path | None,
-        typer.Option("--address-file", help="Write the address to this file once listening.", metavar="FILE"),
+        Option("--address-file", help="Write the address to this file once listening.", metavar="FILE"),
     ] = None,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -60,7 +59,7 @@ def gateway(
     if health.has_port:
         _require_settings(settings, health)
     raise_limit()  # each connected runner uses a file descriptor
-    raise typer.Exit(run(_serve(settings, health, address_file)))
+    raise Exit(run(_serve(settings, health, address_file)))
 
 
 def _require_settings(settings: Settings, health: ServiceHealth) -> None:

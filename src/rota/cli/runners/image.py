@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated
 
-import typer
+import click
 
 from rota.cli.options import Json, read_settings
+from rota.cli.parameters import Option
 from rota.errors import RunnerError
 from rota.io import terminal
 from rota.runners.media.io.tools import find_tools
@@ -21,11 +22,11 @@ def build_image(
     *,
     template: Annotated[
         list[str] | None,
-        typer.Option("--template", help="Add a template with its npm packages. Repeatable.", metavar="NAME=FOLDER"),
+        Option("--template", help="Add a template with its npm packages. Repeatable.", metavar="NAME=FOLDER"),
     ] = None,
     program: Annotated[
         list[str] | None,
-        typer.Option(
+        Option(
             "--program",
             help="Add a program of this machine, or a program's whole folder, such as /usr/lib/chromium. Repeatable.",
             metavar="PATH",
@@ -33,27 +34,24 @@ def build_image(
     ] = None,
     font: Annotated[
         list[str] | None,
-        typer.Option("--font", help="Add a font file, or all fonts in a folder. Repeatable.", metavar="PATH"),
+        Option("--font", help="Add a font file, or all fonts in a folder. Repeatable.", metavar="PATH"),
     ] = None,
     base: Annotated[
         str | None,
-        typer.Option(
+        Option(
             "--base",
             help="Build with Podman or Docker on this image, such as node:26-bookworm-slim.",
             metavar="IMAGE",
         ),
     ] = None,
-    save: Annotated[
-        Path | None, typer.Option("--save", help="Also write the image to an archive.", metavar="FILE")
-    ] = None,
+    save: Annotated[Path | None, Option("--save", help="Also write the image to an archive.", metavar="FILE")] = None,
     load: Annotated[
         Path | None,
-        typer.Option(
+        Option(
             "--load",
             help="Do not build: install the image from an archive.",
             metavar="FILE",
-            exists=True,
-            dir_okay=False,
+            type=click.Path(exists=True, dir_okay=False, path_type=Path),
         ),
     ] = None,
     as_json: Json = False,
@@ -65,9 +63,9 @@ def build_image(
     """
     templates = _templates(template or ())
     if load is not None and (templates or base is not None or save is not None):
-        raise typer.BadParameter("it cannot be combined with --template, --base or --save", param_hint="--load")
+        raise click.BadParameter("it cannot be combined with --template, --base or --save", param_hint="--load")
     if (program or font) and (base is not None or load is not None):
-        raise typer.BadParameter("they cannot be combined with --base or --load", param_hint="--program and --font")
+        raise click.BadParameter("they cannot be combined with --base or --load", param_hint="--program and --font")
     additions = Additions(
         programs=tuple(find_program(given) for given in program or ()),
         fonts=tuple(file for given in font or () for file in find_fonts(given)),
@@ -143,9 +141,9 @@ def _load_into(working: Sequence[str], store: ImageStore, image: Image, *, requi
 
 def _check_archive_path(save: Path, templates: Mapping[str, Path]) -> None:
     if save.is_dir() or not save.parent.is_dir():
-        raise typer.BadParameter(f"{save} must be a file in an existing folder", param_hint="--save")
+        raise click.BadParameter(f"{save} must be a file in an existing folder", param_hint="--save")
     if any(save.resolve().is_relative_to(folder.resolve()) for folder in templates.values()):
-        raise typer.BadParameter(f"{save} is in a template, so the next image would contain it", param_hint="--save")
+        raise click.BadParameter(f"{save} is in a template, so the next image would contain it", param_hint="--save")
 
 
 def _templates(given: Sequence[str]) -> dict[str, Path]:
@@ -153,12 +151,12 @@ def _templates(given: Sequence[str]) -> dict[str, Path]:
     for text in given:
         name, _, folder = text.partition("=")
         if not folder:
-            raise typer.BadParameter(f"use NAME=FOLDER, not {text!r}", param_hint="--template")
+            raise click.BadParameter(f"use NAME=FOLDER, not {text!r}", param_hint="--template")
         if name in templates:
-            raise typer.BadParameter(f"the name {name} is given twice", param_hint="--template")
+            raise click.BadParameter(f"the name {name} is given twice", param_hint="--template")
         templates[name] = path_of(folder).absolute()
     return templates
 
 
 def _report(step: str) -> None:
-    typer.echo(step, err=True)
+    click.echo(step, err=True)

@@ -3,10 +3,13 @@
 import asyncio
 from typing import Annotated
 
-import typer
+import click
+from click.exceptions import Exit
 
+from rota.cli.commands import Group
 from rota.cli.health import ServiceHealth
 from rota.cli.options import Json, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.runtime import run as run_loop
 from rota.errors import SettingsError
 from rota.formats.units import MINUTE_S, parse_duration
@@ -26,17 +29,14 @@ from rota.runners.agent.io.pause import set_paused
 from rota.runners.pairing import OVERLAP_S_MAX
 from rota.settings import Settings
 
-app = typer.Typer(
-    help="Run this machine as a runner, which connects to a gateway and executes its jobs.",
-    no_args_is_help=True,
-)
+app = Group(help="Run this machine as a runner, which connects to a gateway and executes its jobs.")
 
 Gateway = Annotated[
     str | None,
-    typer.Option("--gateway", help="The gateway, as wss://host. Default: ROTA_RUNNER_GATEWAY.", metavar="URL"),
+    Option("--gateway", help="The gateway, as wss://host. Default: ROTA_RUNNER_GATEWAY.", metavar="URL"),
 ]
 Name = Annotated[
-    str | None, typer.Option("--name", help="The runner's display name. Default: the host name.", metavar="NAME")
+    str | None, Option("--name", help="The runner's display name. Default: the host name.", metavar="NAME")
 ]
 
 
@@ -44,18 +44,18 @@ def _overlap_minutes(text: str) -> float:
     try:
         minutes = parse_duration(text, unit_s=MINUTE_S)
     except ValueError as error:
-        raise typer.BadParameter(str(error)) from None
+        raise click.BadParameter(str(error)) from None
     if not 0 <= minutes * MINUTE_S <= OVERLAP_S_MAX:
-        raise typer.BadParameter(f"use 0 to {OVERLAP_S_MAX // MINUTE_S:,} minutes")
+        raise click.BadParameter(f"use 0 to {OVERLAP_S_MAX // MINUTE_S:,} minutes")
     return minutes
 
 
 @app.command("pair", short_help="Pair this machine with a gateway, using a one-time code.")
 def pair(
-    code: Annotated[str, typer.Argument(help="The one-time code from your organisation.", metavar="CODE")],
+    code: Annotated[str, Argument(help="The one-time code from your organisation.", metavar="CODE")],
     gateway: Gateway = None,
     name: Name = None,
-    again: Annotated[bool, typer.Option("--again", help="Replace this machine's existing pairing.")] = False,
+    again: Annotated[bool, Option("--again", help="Replace this machine's existing pairing.")] = False,
     as_json: Json = False,
 ) -> None:
     """Pair this machine with a gateway.
@@ -96,9 +96,9 @@ def rotate(
     gateway: Gateway = None,
     overlap_minutes: Annotated[
         float | None,
-        typer.Option(
+        Option(
             "--overlap-minutes",
-            parser=_overlap_minutes,
+            type=_overlap_minutes,
             help="How long the previous key stays valid: minutes, or a duration such as 2h.",
             metavar="N",
         ),
@@ -122,12 +122,12 @@ def rotate(
 
 @app.command("run", short_help="Execute jobs for a gateway until stopped by a signal.")
 def run(
-    pool: Annotated[bool, typer.Option("--pool", help="Join the pool, using ROTA_RUNNER_CREDENTIAL.")] = False,
+    pool: Annotated[bool, Option("--pool", help="Join the pool, using ROTA_RUNNER_CREDENTIAL.")] = False,
     gateway: Gateway = None,
     name: Name = None,
-    low_priority: Annotated[bool, typer.Option("--low-priority", help="Run ffmpeg at a low CPU priority.")] = False,
+    low_priority: Annotated[bool, Option("--low-priority", help="Run ffmpeg at a low CPU priority.")] = False,
     labels: Annotated[
-        list[str] | None, typer.Option("--label", metavar="NAME=VALUE", help="A label of this runner. Repeatable.")
+        list[str] | None, Option("--label", metavar="NAME=VALUE", help="A label of this runner. Repeatable.")
     ] = None,
 ) -> None:
     """Execute jobs for a gateway until stopped by a signal.
@@ -138,7 +138,7 @@ def run(
     try:
         own_labels = parse_labels(",".join(labels or ()))
     except ValueError as error:
-        raise typer.BadParameter(str(error), param_hint="--label") from None
+        raise click.BadParameter(str(error), param_hint="--label") from None
     health = ServiceHealth()
     flags = {
         "runner_gateway": gateway,
@@ -170,7 +170,7 @@ def run(
             )
         finally:
             display.close()
-    raise typer.Exit(status)
+    raise Exit(status)
 
 
 @app.command("pause", short_help="Stop accepting jobs on this machine.")

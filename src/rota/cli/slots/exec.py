@@ -10,9 +10,8 @@ from functools import cache
 from pathlib import Path
 from typing import Annotated, BinaryIO, Final
 
-import typer
-
 from rota.cli.options import duration_option, read_settings
+from rota.cli.parameters import Argument, Option
 from rota.cli.runtime import run as run_loop
 from rota.errors import ExecFailed, ExecStopped, NoSlot, RotaError, SettingsError
 from rota.formats.durations import span
@@ -46,21 +45,21 @@ STDOUT_NAMES: Final = ("-", "/dev/stdout", "/dev/fd/1")
 
 
 def exec_command(  # noqa: PLR0917 - the options of a command
-    service: Annotated[str, typer.Argument(help="The service (declared command) to run.", metavar="SERVICE")],
+    service: Annotated[str, Argument(help="The service (declared command) to run.", metavar="SERVICE")],
     args: Annotated[
         list[str] | None,
-        typer.Argument(
+        Argument(
             help="The service's arguments. Without -i, a last argument that names a local file is the input.",
             metavar="ARGS…",
         ),
     ] = None,
     source: Annotated[
-        str | None, typer.Option("-i", "--input", help="The input file, or - for standard input.", metavar="FILE")
+        str | None, Option("-i", "--input", help="The input file, or - for standard input.", metavar="FILE")
     ] = None,
     target: Annotated[
-        Path | None, typer.Option("-o", "--output", help="The output file, written only on success.", metavar="FILE")
+        Path | None, Option("-o", "--output", help="The output file, written only on success.", metavar="FILE")
     ] = None,
-    priority: Annotated[int, typer.Option("--priority", help="Higher priorities get a slot first.", metavar="N")] = 0,
+    priority: Annotated[int, Option("--priority", help="Higher priorities get a slot first.", metavar="N")] = 0,
     timeout_s: Annotated[
         float | None, duration_option("--timeout", help="The command's time limit: seconds, or 30s, 5m.")
     ] = None,
@@ -68,20 +67,18 @@ def exec_command(  # noqa: PLR0917 - the options of a command
         float | None, duration_option("--wait", help="How long to wait for a slot: seconds, or 30s, 5m.")
     ] = None,
     env: Annotated[
-        list[str] | None, typer.Option("--env", help="Set a variable that the service accepts.", metavar="NAME=VALUE")
+        list[str] | None, Option("--env", help="Set a variable that the service accepts.", metavar="NAME=VALUE")
     ] = None,
     exec_addresses: Annotated[
         str | None,
-        typer.Option(
-            "--exec-addresses", help="The exec servers; defaults to ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"
-        ),
+        Option("--exec-addresses", help="The exec servers; defaults to ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"),
     ] = None,
     files_in: Annotated[
-        list[str] | None, typer.Option("--file-in", help="Send one of the service's input files.", metavar="NAME=FILE")
+        list[str] | None, Option("--file-in", help="Send one of the service's input files.", metavar="NAME=FILE")
     ] = None,
     files_out: Annotated[
         list[str] | None,
-        typer.Option("--file-out", help="Receive one of the service's output files or folders.", metavar="NAME=FILE"),
+        Option("--file-out", help="Receive one of the service's output files or folders.", metavar="NAME=FILE"),
     ] = None,
 ) -> None:
     """Run a declared command on an exec server: `cat in.wav | rota exec transcribe > out.txt`.

@@ -5,10 +5,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Final
 
-import typer
+from click.exceptions import Exit
 
+from rota.cli.commands import Group
 from rota.cli.health import ServiceHealth
 from rota.cli.options import Json, read_settings
+from rota.cli.parameters import Option
 from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
 from rota.formats.textfiles import TextFileError, read_text
@@ -25,10 +27,10 @@ from rota.slots.server.io.server import ExecServer
 
 FILE_NAME: Final = "exec.toml"
 
-config_app = typer.Typer(help="Validate configuration files.", no_args_is_help=True)
+config_app = Group(help="Validate configuration files.")
 
 Config = Annotated[
-    Path, typer.Option("--config", help="The file that declares services, waitgroups and limits.", metavar="FILE")
+    Path, Option("--config", help="The file that declares services, waitgroups and limits.", metavar="FILE")
 ]
 
 
@@ -36,13 +38,11 @@ def execserver(
     config: Config = Path(FILE_NAME),
     port: Annotated[
         int | None,
-        typer.Option(
-            "--port", min=0, max=65_535, help="Override the configured port; 0 picks a free one.", metavar="PORT"
-        ),
+        Option("--port", min=0, max=65_535, help="Override the configured port; 0 picks a free one.", metavar="PORT"),
     ] = None,
     address_file: Annotated[
         Path | None,
-        typer.Option("--address-file", help="Write the server's URL to this file at startup.", metavar="FILE"),
+        Option("--address-file", help="Write the server's URL to this file at startup.", metavar="FILE"),
     ] = None,
 ) -> None:
     """Run an exec server, which runs declared commands for its clients in a limited number of slots.
@@ -76,9 +76,7 @@ def execserver(
         if address_file is not None:
             address_file.write_text(server.address + "\n", encoding="utf-8")
 
-    raise typer.Exit(
-        run(run_exec_server(exec_config, started=started, on_signals=on_signals, reload_config=load_config))
-    )
+    raise Exit(run(run_exec_server(exec_config, started=started, on_signals=on_signals, reload_config=load_config)))
 
 
 @config_app.command("check", short_help="Validate the settings and an exec server's configuration.")

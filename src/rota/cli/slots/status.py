@@ -7,11 +7,12 @@ these jobs yet.
 import asyncio
 from typing import Annotated
 
-import typer
+from click.exceptions import Exit
 from msgspec import structs
 from rich.text import Text
 
 from rota.cli.options import Json, read_settings
+from rota.cli.parameters import Option
 from rota.cli.slots.unclaimed import count_by_service
 from rota.formats.durations import measured, span
 from rota.formats.text import visible
@@ -26,13 +27,11 @@ INSTANCE_SHOWN = 12
 
 def slots(
     job: Annotated[
-        str | None, typer.Option("--job", help="Show only the calls of the job with this id prefix.", metavar="ID")
+        str | None, Option("--job", help="Show only the calls of the job with this id prefix.", metavar="ID")
     ] = None,
     exec_addresses: Annotated[
         str | None,
-        typer.Option(
-            "--exec-addresses", help="The exec servers; defaults to ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"
-        ),
+        Option("--exec-addresses", help="The exec servers; defaults to ROTA_EXEC_ADDRESSES.", metavar="HOST:PORT,…"),
     ] = None,
     as_json: Json = False,
 ) -> None:
@@ -52,7 +51,7 @@ def slots(
     else:
         _show(servers, job, unclaimed)
     if not any(server.overview for server in servers):
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 def _as_json(server: ServerStatus, job: str | None, unclaimed: Unclaimed | None) -> dict[str, object]:

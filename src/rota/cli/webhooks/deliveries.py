@@ -5,9 +5,10 @@ import sys
 from typing import Annotated, Final
 
 import msgspec
-import typer
+from click.exceptions import Exit
 
 from rota.cli.options import Dsn, Json, Schema, duration_option
+from rota.cli.parameters import Argument, Option
 from rota.cli.webhooks import inputs, output
 from rota.cli.webhooks.inputs import After, Limit, TargetId, Yes, unquoted
 from rota.errors import SettingsError, WebhookNotFound
@@ -21,18 +22,18 @@ POLL_S: Final = 0.2
 
 State = Annotated[
     str | None,
-    typer.Option("--state", help=f"Only deliveries in this state: {', '.join(DeliveryState)}.", metavar="STATE"),
+    Option("--state", help=f"Only deliveries in this state: {', '.join(DeliveryState)}.", metavar="STATE"),
 ]
 
 
 def emit(  # noqa: PLR0917 - the options of a command
-    event_type: Annotated[str, typer.Argument(help="The event's type, such as order.paid.", metavar="TYPE")],
-    data: Annotated[str | None, typer.Argument(help="The event's data, as JSON.", metavar="[DATA]")] = None,
+    event_type: Annotated[str, Argument(help="The event's type, such as order.paid.", metavar="TYPE")],
+    data: Annotated[str | None, Argument(help="The event's data, as JSON.", metavar="DATA")] = None,
     file: Annotated[
         str | None,
-        typer.Option("--file", help="Read the data from a JSON file, or from standard input with -.", metavar="FILE"),
+        Option("--file", help="Read the data from a JSON file, or from standard input with -.", metavar="FILE"),
     ] = None,
-    tenant: Annotated[str | None, typer.Option("--tenant", help="The event's tenant.", metavar="T")] = None,
+    tenant: Annotated[str | None, Option("--tenant", help="The event's tenant.", metavar="T")] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -74,17 +75,17 @@ def test(
         text = f"The test event is queued as delivery {delivery.id}."
     output.print_result(text, delivery, as_json=as_json)
     if wait_s and delivery.state != DeliveryState.DELIVERED:
-        raise typer.Exit(1)
+        raise Exit(1)
 
 
 def deliveries(  # noqa: PLR0917 - the options of a command
     target: Annotated[
-        str | None, typer.Argument(help="The target's id. Optional with --event or --event-id.", metavar="[TARGET]")
+        str | None, Argument(help="The target's id. Optional with --event or --event-id.", metavar="TARGET")
     ] = None,
     state: State = None,
-    event_type: Annotated[str | None, typer.Option("--event", help="Only events of this type.", metavar="TYPE")] = None,
+    event_type: Annotated[str | None, Option("--event", help="Only events of this type.", metavar="TYPE")] = None,
     event_id: Annotated[
-        str | None, typer.Option("--event-id", help="Only this event: the header webhook-id.", metavar="ID")
+        str | None, Option("--event-id", help="Only this event: the header webhook-id.", metavar="ID")
     ] = None,
     limit: Limit = 20,
     after: After = None,
@@ -116,7 +117,7 @@ def deliveries(  # noqa: PLR0917 - the options of a command
 
 
 def delivery(
-    delivery_id: Annotated[str, typer.Argument(help="The delivery's id.", metavar="DELIVERY")],
+    delivery_id: Annotated[str, Argument(help="The delivery's id.", metavar="DELIVERY")],
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -135,7 +136,7 @@ def delivery(
 
 
 def log(  # noqa: PLR0917 - the options of a command
-    given: Annotated[str, typer.Argument(help="The id of a target, or of one delivery.", metavar="ID")],
+    given: Annotated[str, Argument(help="The id of a target, or of one delivery.", metavar="ID")],
     limit: Limit = 20,
     after: After = None,
     as_json: Json = False,
@@ -162,15 +163,13 @@ def log(  # noqa: PLR0917 - the options of a command
 
 
 def replay(  # noqa: PLR0917 - the options of a command
-    given: Annotated[str, typer.Argument(help="The id of a target, or of one delivery.", metavar="ID")],
+    given: Annotated[str, Argument(help="The id of a target, or of one delivery.", metavar="ID")],
     state: State = None,
     since: Annotated[
         str | None,
-        typer.Option("--since", help="Only events from this age or UTC time on: 2h, 2026-01-31T14:00.", metavar="TIME"),
+        Option("--since", help="Only events from this age or UTC time on: 2h, 2026-01-31T14:00.", metavar="TIME"),
     ] = None,
-    until: Annotated[
-        str | None, typer.Option("--until", help="Only events before this age or time.", metavar="TIME")
-    ] = None,
+    until: Annotated[str | None, Option("--until", help="Only events before this age or time.", metavar="TIME")] = None,
     yes: Yes = False,
     as_json: Json = False,
     dsn: Dsn = None,

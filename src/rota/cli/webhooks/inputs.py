@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 from typing import Annotated, Final
 
 import msgspec
-import typer
 
 from rota.app import App
 from rota.cli import options
+from rota.cli.parameters import Argument, Option
 from rota.errors import SettingsError, WebhookError
 from rota.formats import textfiles
 from rota.io import terminal
@@ -22,18 +22,18 @@ HEADERS_FILE_BYTES_MAX: Final = 32 * 1024
 DATA_FILE_BYTES_MAX: Final = 8 * DATA_BYTES_MAX
 """Indentation and UTF-16 make a file larger than the event that it holds."""
 
-TargetId = Annotated[str, typer.Argument(help="The target's id, as shown by rota webhooks list.", metavar="TARGET")]
+TargetId = Annotated[str, Argument(help="The target's id, as shown by rota webhooks list.", metavar="TARGET")]
 SecretFile = Annotated[
     str | None,
-    typer.Option(
+    Option(
         "--secret-file",
         help="Read the secret from a file, or from standard input with -. Default: generate one.",
         metavar="FILE",
     ),
 ]
-Limit = Annotated[int, typer.Option("--limit", min=1, max=1000, help="The page size.", metavar="N")]
-After = Annotated[str | None, typer.Option("--after", help="Show the next page, from this cursor.", metavar="CURSOR")]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
+Limit = Annotated[int, Option("--limit", min=1, max=1000, help="The page size.", metavar="N")]
+After = Annotated[str | None, Option("--after", help="Show the next page, from this cursor.", metavar="CURSOR")]
+Yes = Annotated[bool, Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
 def run[T](work: Callable[[Webhooks], Awaitable[T]], dsn: str | None, schema: str | None) -> T:

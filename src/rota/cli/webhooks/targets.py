@@ -3,9 +3,10 @@
 from typing import Annotated
 
 import msgspec
-import typer
 
+from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema, duration_option
+from rota.cli.parameters import Argument, Option
 from rota.cli.webhooks import deliveries, inputs, output
 from rota.cli.webhooks.inputs import After, Limit, SecretFile, TargetId, Yes, unquoted
 from rota.errors import SettingsError
@@ -16,27 +17,25 @@ from rota.io.actor import current_actor
 from rota.webhooks.io.client import Webhooks
 from rota.webhooks.records import Target
 
-app = typer.Typer(
-    help="Manage webhook targets, and inspect and replay their deliveries.", no_args_is_help=True, rich_markup_mode=None
-)
+app = Group(help="Manage webhook targets, and inspect and replay their deliveries.")
 
 EventTypes = Annotated[
     list[str] | None,
-    typer.Option(
+    Option(
         "--event",
         "--events",
         metavar="TYPE",
         help="An event type to receive: order.paid, 'order.*' or '*'. May be repeated or comma-separated.",
     ),
 ]
-Description = Annotated[str | None, typer.Option("--description", help="A note for people.", metavar="TEXT")]
+Description = Annotated[str | None, Option("--description", help="A note for people.", metavar="TEXT")]
 Owners = Annotated[
     list[str] | None,
-    typer.Option("--owner", help="Whom to notify when the target is turned off. May be repeated.", metavar="NAME"),
+    Option("--owner", help="Whom to notify when the target is turned off. May be repeated.", metavar="NAME"),
 ]
 HeadersFile = Annotated[
     str | None,
-    typer.Option(
+    Option(
         "--headers-file",
         metavar="FILE",
         help="Read secret request headers, one 'Name: value' on each line, from a file or from standard input with -.",
@@ -44,7 +43,7 @@ HeadersFile = Annotated[
 ]
 RatePerSecond = Annotated[
     float | None,
-    typer.Option("--rate", help="The most requests a second, across all workers. 0 is no limit.", metavar="N"),
+    Option("--rate", help="The most requests a second, across all workers. 0 is no limit.", metavar="N"),
 ]
 
 
@@ -54,10 +53,10 @@ def _joined(values: list[str] | None) -> str | None:
 
 @app.command("add", short_help="Add a target.")
 def add(  # noqa: PLR0917 - the options of a command
-    url: Annotated[str, typer.Argument(help="Where events are posted.", metavar="URL")],
+    url: Annotated[str, Argument(help="Where events are posted.", metavar="URL")],
     events: EventTypes = None,
     tenant: Annotated[
-        str | None, typer.Option("--tenant", help="Receive only this tenant's events. Default: all.", metavar="T")
+        str | None, Option("--tenant", help="Receive only this tenant's events. Default: all.", metavar="T")
     ] = None,
     description: Description = None,
     owners: Owners = None,
@@ -95,7 +94,7 @@ def add(  # noqa: PLR0917 - the options of a command
 
 @app.command("list", short_help="List targets.")
 def list_targets(  # noqa: PLR0917 - the options of a command
-    tenant: Annotated[str | None, typer.Option("--tenant", help="Only this tenant's targets.", metavar="T")] = None,
+    tenant: Annotated[str | None, Option("--tenant", help="Only this tenant's targets.", metavar="T")] = None,
     limit: Limit = 100,
     after: After = None,
     as_json: Json = False,
@@ -118,7 +117,7 @@ def list_targets(  # noqa: PLR0917 - the options of a command
 @app.command("show", short_help="Show a target.")
 def show(
     target: TargetId,
-    with_secret: Annotated[bool, typer.Option("--secret", help="Also print the current secret.")] = False,
+    with_secret: Annotated[bool, Option("--secret", help="Also print the current secret.")] = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
@@ -142,12 +141,12 @@ def show(
 @app.command("change", short_help="Change a target.")
 def change(  # noqa: PLR0917 - the options of a command
     target: TargetId,
-    url: Annotated[str | None, typer.Option("--url", help="Where events are posted.", metavar="URL")] = None,
+    url: Annotated[str | None, Option("--url", help="Where events are posted.", metavar="URL")] = None,
     events: EventTypes = None,
     description: Description = None,
     owners: Owners = None,
     headers_file: HeadersFile = None,
-    remove_headers: Annotated[bool, typer.Option("--remove-headers", help="Remove the target's headers.")] = False,
+    remove_headers: Annotated[bool, Option("--remove-headers", help="Remove the target's headers.")] = False,
     rate_per_second: RatePerSecond = None,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -203,7 +202,7 @@ def enable(target: TargetId, as_json: Json = False, dsn: Dsn = None, schema: Sch
 @app.command("disable", short_help="Turn a target off.")
 def disable(
     target: TargetId,
-    reason: Annotated[str | None, typer.Option("--reason", help="Why, for operators.", metavar="TEXT")] = None,
+    reason: Annotated[str | None, Option("--reason", help="Why, for operators.", metavar="TEXT")] = None,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,

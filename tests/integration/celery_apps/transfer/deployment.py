@@ -10,7 +10,7 @@ from uuid import uuid4
 
 import psycopg
 from celery import Celery
-from typer.testing import CliRunner
+from click.testing import CliRunner
 
 from rota.cli.main import app as cli
 from rota.contrib.celery.messages import queue_name
