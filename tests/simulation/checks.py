@@ -169,7 +169,7 @@ class Checks:
 
     def open_jobs(self) -> Iterator[JobId]:
         """Returns the jobs that have not ended, except for the queued runs of passes."""
-        passes = self.program._passes
+        passes = self.program.passes
         return (
             job_id
             for job_id, row in self.world.rows().items()

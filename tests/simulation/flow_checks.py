@@ -150,7 +150,7 @@ class FlowChecks:
             counts = json.loads(rows[following[0]].payload or "")["batch"]
             if counts["jobs"] != counts["done"] + counts["failed"] + counts["cancelled"]:
                 raise InvariantViolation(f"batches: {batch_id} was closed with {counts}")
-        for name in self.program._passes:
+        for name in self.program.passes:
             runs = scheduled_runs(rows, name)
             if len(runs) != 1:
                 raise InvariantViolation(f"passes: {name} has {len(runs)} open runs in the end")

@@ -101,7 +101,7 @@ class Server(ClaimDriver):
         self._next_heartbeat = object()
         self._schedule_heartbeat(0)
         self._on_thread(POLL_S, self._poll_cancels)
-        if program._passes:
+        if program.passes:
             self._on_loop(0, self._reconcile_passes)
 
     def clock(self) -> float:

@@ -21,7 +21,6 @@ from rota.io import at_exit, tracing  # noqa: F401 - `at_exit` must precede the 
 from rota.io.postgres import framework, served
 from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.option_names import check_names
-from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
 from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.conditions import checked_hold
@@ -39,10 +38,8 @@ from rota.queue.new_job import (
 )
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.noted import noted
-from rota.queue.streams import StreamItem, checked_offset
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings import Settings
-from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import KindOptions
 from rota.worker.io.execution.current import CURRENT, start_connection_wait
@@ -62,6 +59,7 @@ lazy from rota.io.postgres.database import Database, Target
 lazy from rota.io.run_command import run_buffered
 lazy from rota.io.without_loop import without_loop
 lazy from rota.objects.io.client import Objects, SyncObjects
+lazy from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
 lazy from rota.queue.arguments.wakes import checked_sleep_name
 lazy from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl
 lazy from rota.queue.client.io.batches import Batch
@@ -79,10 +77,12 @@ lazy from rota.queue.monitor.waits import is_deferred
 lazy from rota.queue.pause import Pause, PauseScope
 lazy from rota.queue.pause import check as check_pause
 lazy from rota.queue.status import JobStatus, StepStatus, status_of, step_status_of
+lazy from rota.queue.streams import StreamItem, checked_offset
 lazy from rota.tasks.io.jobs import Jobs, SyncJobs
 lazy from rota.tasks.io.schedules import Schedules, SyncSchedules
 lazy from rota.webhooks.io.client import SyncWebhooks, Webhooks
 lazy from rota.webhooks.io.kind import is_configured
+lazy from rota.worker.handlers.handler import Handler
 lazy from rota.worker.io.hooks.backend import MiddlewareBackend
 lazy from rota.worker.io.worker import Worker
 

@@ -1,9 +1,9 @@
 """Reads and deletes the objects of a journal, many at a time."""
 
-from itertools import batched
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
+from itertools import batched
 from typing import Final
 
 import msgspec
