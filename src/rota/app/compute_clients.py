@@ -2,10 +2,10 @@
 
 from collections.abc import Callable
 
-from rota.interfaces.compute import PolicyFunction
 from rota.io.loop_local import LoopLocal, Stoppable
 from rota.settings import Settings
 lazy from rota.interfaces.commands import ExecServers
+lazy from rota.interfaces.compute import PolicyFunction
 lazy from rota.interfaces.sessions import Sessions
 lazy from rota.io.posix_only import require_posix
 lazy from rota.runners.client.io.from_settings import engine_of

@@ -35,25 +35,32 @@ from rota.queue.new_job import (
     build_job,
     checked_follow_up,
 )
-from rota.queue.pass_run import PassRun
 from rota.queue.payloads.codec import CustomPayload, check_text, decoder
 from rota.queue.payloads.round_trip import PayloadType
 from rota.queue.retry import Fixed
 from rota.reflection.introspection import program_stacklevel
 from rota.settings import LIMIT_TABLES, Settings
 from rota.tasks.definition import Definition, module_of
-from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
-from rota.worker.handlers.handler import PAYLOAD_TYPE, PREFORK, Handler, make_handler, payload_type_of, why_no_timeout
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import RETRY_OPTIONS, HandlerOptions, KindOptions, kind_fields, with_defaults
 from rota.worker.handlers.signatures import signature_warning
-from rota.worker.io.execution.task_handler import HANDLER
 from rota.worker.io.hooks.registry import HookDecorators
 lazy from rota.io.host import cpu_count
+lazy from rota.queue.pass_run import PassRun
 lazy from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, checked_expiry, cron_schedule
 lazy from rota.queue.periodic import check as check_schedule
+lazy from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
 lazy from rota.worker.claiming.budget import check_roles, default_limit
 lazy from rota.worker.completions.time_limit import default_quiet_s
+lazy from rota.worker.handlers.handler import (
+    PAYLOAD_TYPE,
+    PREFORK,
+    Handler,
+    make_handler,
+    payload_type_of,
+    why_no_timeout,
+)
+lazy from rota.worker.io.execution.task_handler import HANDLER
 
 KindOrHandler = str | Callable[..., Any]
 

@@ -12,15 +12,15 @@ lazy from django.conf import settings as project_settings
 lazy from django.core.exceptions import ImproperlyConfigured
 lazy from django.utils.connection import ConnectionDoesNotExist
 
-from rota.cli import messages
 from rota.errors import SettingsError
 from rota.formats.dsn import is_for_postgres
-from rota.io import preload
-from rota.io.importing import ProgramImportError, add_working_folder, import_module
-from rota.io.logs.redaction import redact_whole
 from rota.settings import Settings, django_setting
 from rota.settings.django_setting import django_settings_module
+lazy from rota.cli import messages
 lazy from rota.contrib.django import conf, dsn, project
+lazy from rota.io import preload
+lazy from rota.io.importing import ProgramImportError, add_working_folder, import_module
+lazy from rota.io.logs.redaction import redact_whole
 
 PROGRAM: Final = "rota.contrib.django.worker:app"
 """The program that has a Django project's tasks and handlers."""

@@ -5,10 +5,10 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from rota.app import App
-from rota.cli import messages
 from rota.errors import RotaError, SettingsError
 from rota.io.terminal import print_json
 from rota.settings import Settings
+lazy from rota.cli import messages
 
 
 def covered(settings: Settings) -> list[str]:

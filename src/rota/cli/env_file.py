@@ -17,7 +17,7 @@ lazy from dotenv.parser import parse_stream
 lazy from dotenv.variables import parse_variables
 
 from rota.errors import SettingsError
-from rota.formats.textfiles import TextFileError, read_text
+lazy from rota.formats.textfiles import TextFileError, read_text
 
 FILE_BYTES_MAX: Final = 1024**2
 VARIABLE_BYTES_MAX: Final = 128 * 1024 - 1

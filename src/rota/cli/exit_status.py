@@ -8,11 +8,11 @@ from typing import Final, NoReturn
 
 import click
 
-from rota.cli import messages
 from rota.errors import DatabaseAway, RotaError, SettingsError
-from rota.io.importing import ProgramImportError
-from rota.io.logs.redaction import redact_whole
 from rota.io.terminal import discard
+lazy from rota.cli import messages
+lazy from rota.io.importing import ProgramImportError
+lazy from rota.io.logs.redaction import redact_whole
 
 INTERRUPTED: Final = 130
 """The exit status after SIGINT, as shells report it."""

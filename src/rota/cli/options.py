@@ -7,20 +7,21 @@ from typing import Annotated, Any
 import click
 from click.exceptions import Exit
 
-from rota import settings as settings_module
-from rota.app import App
-from rota.cli import celery_flags, database_option, django_project
+from rota.cli import database_option
 from rota.cli.parameters import Option
-from rota.contrib import celery_app
 from rota.errors import SettingsError
 from rota.formats.units import parse_duration
-from rota.io import preload
-from rota.io.importing import import_app
 from rota.io.posix_only import require_posix
 from rota.queue.payloads.codec import check_text
-from rota.settings import Settings
-from rota.settings.django_setting import django_settings_module
-from rota.settings.loading import broker_url
+lazy from rota import settings as settings_module
+lazy from rota.app import App
+lazy from rota.cli import celery_flags, django_project
+lazy from rota.contrib import celery_app
+lazy from rota.io import preload
+lazy from rota.io.importing import import_app
+lazy from rota.settings import Settings
+lazy from rota.settings.django_setting import django_settings_module
+lazy from rota.settings.loading import broker_url
 
 Dsn = Annotated[
     str | None,

@@ -1,16 +1,16 @@
 """`rota sanitize`: makes a restored copy of a production database safe for staging."""
 
-import asyncio
 from dataclasses import asdict, replace
 from typing import Annotated
+lazy import asyncio
 
-from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Argument, Option
 from rota.formats.hints import ROTA
 from rota.io import terminal
-from rota.io.postgres.database import Database
-from rota.queue.io import sanitize as copies
+lazy from rota.app import App
+lazy from rota.io.postgres.database import Database
+lazy from rota.queue.io import sanitize as copies
 
 Name = Annotated[str, Argument(help="The name of the copy in PostgreSQL, as a confirmation.", metavar="DBNAME")]
 Force = Annotated[

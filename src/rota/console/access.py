@@ -5,7 +5,7 @@ from enum import StrEnum
 from typing import Final
 
 from rota.errors import SettingsError
-from rota.queue.monitor.overview import Viewer
+lazy from rota.queue.monitor.overview import Viewer
 
 
 class Role(StrEnum):

@@ -3,12 +3,12 @@
 No error of this module quotes its input: in a badly written connection string, any part may belong to the password.
 """
 
-import difflib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import unquote
+lazy import difflib
 
 PASSWORD_FUNCTION: Final = "password_function"  # noqa: S105 - a parameter's name
 """Rota's own parameter: the `module:function` that returns the password for each new connection."""

@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, Final, Protocol, Self, TypedDict, runtime_chec
 from rota.errors import ExecRefused
 from rota.formats.durations import Duration, to_seconds
 from rota.interfaces.machines import Attempt, HealthStore
-from rota.model.metrics import ExecStats
+lazy from rota.model.metrics import ExecStats
 
 REPORTED_CALLS_MAX: Final = 50
 """How many calls a process lists individually in its capacity report. Further calls are only counted."""

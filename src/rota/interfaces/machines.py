@@ -6,7 +6,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from rota.model.machines import FailingMachine
+lazy from rota.model.machines import FailingMachine
 
 
 class Attempt(Struct, frozen=True):

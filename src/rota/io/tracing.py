@@ -17,7 +17,7 @@ from contextvars import Token
 from types import ModuleType
 from typing import Any, Final
 
-from rota.formats.redaction import redact_whole
+lazy from rota.formats.redaction import redact_whole
 
 API: Final = "opentelemetry.trace"
 """Code that runs for every job looks for this name in `sys.modules` before it calls anything here."""

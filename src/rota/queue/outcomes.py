@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import UNSET
 
 from rota.formats.durations import Duration, convert_fields
-from rota.formats.redaction import redact_whole
 from rota.queue.arguments.validation import checked_option
 from rota.queue.payloads.scalars import to_builtin
+lazy from rota.formats.redaction import redact_whole
 
 _EXCEPTION_ATTRIBUTES: Final = frozenset(
     {"__traceback__", "__cause__", "__context__", "__suppress_context__", "__notes__"}

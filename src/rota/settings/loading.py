@@ -6,17 +6,16 @@ environment.
 """
 
 import contextlib
-import difflib
 import os
 import stat
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
+lazy import difflib
 
 from rota.errors import SettingsError
 from rota.formats import dsn as dsns
-from rota.formats.textfiles import TextFileError, parse_toml, read_text
 from rota.settings import django_setting
 from rota.settings.checks import Check, stripped
 from rota.settings.databases import NAME, NAME_RULE
@@ -31,6 +30,7 @@ from rota.settings.fields import (
     in_unit_of,
 )
 from rota.settings.service_links import is_service_link
+lazy from rota.formats.textfiles import TextFileError, parse_toml, read_text
 
 PREFIX: Final = "ROTA_"
 DEV_PREFIX: Final = "ROTA_DEV_"

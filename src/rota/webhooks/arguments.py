@@ -19,8 +19,8 @@ from rota.queue.payloads.round_trip import encode_output
 from rota.queue.payloads.scalars import to_builtin
 from rota.settings import shortened
 from rota.settings.checks import stripped
-from rota.webhooks.addresses import AddressRule, is_literal, split_url
 from rota.webhooks.records import DeliveryState
+lazy from rota.webhooks.addresses import AddressRule, is_literal, split_url
 
 # The SQL functions of schema/webhooks.sql have the same limits, for their own callers.
 URL_MAX: Final = 2000

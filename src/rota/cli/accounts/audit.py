@@ -5,10 +5,10 @@ from typing import Annotated
 from rota.cli.accounts.running import Command, print_result, run
 from rota.cli.options import Dsn, Json, Schema, filter_option
 from rota.cli.parameters import Option
-from rota.console.accounts.audit import AuditPage, describe_details
 from rota.console.accounts.credentials import checked_label
-from rota.console.accounts.io.audit import ID_MAX, AuditLog
 from rota.io import terminal
+lazy from rota.console.accounts.audit import AuditPage, describe_details
+lazy from rota.console.accounts.io.audit import ID_MAX, AuditLog
 
 
 def audit(  # noqa: PLR0917 - the options of a command

@@ -15,9 +15,7 @@ from rota.cli import messages
 from rota.cli.options import read_settings
 from rota.cli.parameters import Argument
 from rota.console.access import Role, User
-from rota.console.accounts.audit import OK
 from rota.console.accounts.errors import AccountError
-from rota.console.accounts.io.audit import AuditLog
 from rota.console.accounts.records import KNOWN_LOGINS_REFRESH_S
 from rota.console.database_names import accounts_name
 from rota.errors import SettingsError
@@ -25,6 +23,8 @@ from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.settings import Settings
+lazy from rota.console.accounts.audit import OK
+lazy from rota.console.accounts.io.audit import AuditLog
 
 Name = Annotated[str, Argument(help="The account's name.", metavar="NAME")]
 

@@ -6,12 +6,12 @@ from rota.cli.accounts.running import Command, print_result, run, when
 from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema, duration_option
 from rota.cli.parameters import Argument, Option
-from rota.console.accounts.io.audit import ID_MAX
 from rota.console.accounts.io.tokens import VALID_DAYS_MAX, Tokens
 from rota.console.accounts.records import NewToken, Token
 from rota.formats.hints import ROTA
 from rota.formats.units import DAY_S
 from rota.io import terminal
+lazy from rota.console.accounts.io.audit import ID_MAX
 
 app = Group(help="Create, list and revoke API tokens.", short_help="Manage API tokens.")
 

@@ -23,7 +23,6 @@ from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.formats.hints import ROTA
-from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.io.native import streams
 from rota.queue.admin.manual import check_kind
@@ -32,6 +31,7 @@ from rota.queue.client.io.results import Results
 from rota.queue.io.store import Store
 from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.noted import json_values
+lazy from rota.formats.textfiles import TextFileError, read_text
 
 STANDARD_INPUT: Final = "-"
 CHUNK_JOBS: Final = 5000

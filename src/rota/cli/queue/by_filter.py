@@ -12,9 +12,7 @@ import click
 from click.exceptions import Exit
 
 from rota.app import App
-from rota.cli import messages
 from rota.cli.queue.filters import Selection
-from rota.cli.queue.names import warn_about_unknown_kinds
 from rota.cli.queue.progress import progress_bar
 from rota.errors import RotaError, SettingsError
 from rota.formats.vocabulary import label
@@ -23,13 +21,15 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
-from rota.queue.admin.bulk import selection, spared_runs
-from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
 from rota.settings import Settings
+lazy from rota.cli import messages
+lazy from rota.cli.queue.names import warn_about_unknown_kinds
 lazy from rota.cli.runtime import on_signals
+lazy from rota.queue.admin.bulk import selection, spared_runs
+lazy from rota.queue.admin.io.matching import MatchingJobs
 
 INTERRUPTED: Final = 130
 HARMLESS: Final = frozenset({ActionOutcome.STATE_CHANGED, ActionOutcome.NOT_FOUND})

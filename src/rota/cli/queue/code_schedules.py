@@ -6,16 +6,16 @@ from click.exceptions import Exit
 from rich.text import Text
 
 from rota.app import App
-from rota.cli.queue.names import suggestion
 from rota.cli.queue.pause import plain
 from rota.errors import JobNotFound
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.queue.job import State
-from rota.queue.monitor.passes import next_run_at, remarks_on
-from rota.queue.pause import PauseScope
 from rota.queue.periodic import PeriodicRow
 from rota.queue.steps import NEVER
+lazy from rota.cli.queue.names import suggestion
+lazy from rota.queue.monitor.passes import next_run_at, remarks_on
+lazy from rota.queue.pause import PauseScope
 
 NONE_FOUND: Final = "No schedules were found. Those of @app.every and @app.cron appear once a worker has started."
 

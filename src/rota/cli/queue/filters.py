@@ -8,16 +8,16 @@ from typing import Annotated
 
 from rota.cli.options import filter_option
 from rota.cli.parameters import Option
-from rota.cli.queue.names import parse_states
 from rota.errors import SettingsError
 from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.queue.arguments.validation import checked_option
 from rota.queue.failures import parse_fingerprint
 from rota.queue.job import JobFilter, State
-from rota.queue.monitor.io.listing import search_filter
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.substates import Substate, split_states
+lazy from rota.cli.queue.names import parse_states
+lazy from rota.queue.monitor.io.listing import search_filter
 
 _kinds = partial(filter_option, "--task", help="Only jobs of this task. May be repeated.", metavar="TASK")
 _queues = partial(filter_option, "--queue", help="Only jobs in this queue. May be repeated.", metavar="Q")

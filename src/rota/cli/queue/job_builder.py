@@ -16,7 +16,7 @@ from rota.queue.job import NewJob
 from rota.queue.new_job import build_job
 from rota.queue.payloads.codec import decoder
 from rota.settings import shortened
-from rota.worker.handlers.task_arguments import split_fields
+lazy from rota.worker.handlers.task_arguments import split_fields
 
 
 @with_fields(JOB_FIELDS)

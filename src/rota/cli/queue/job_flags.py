@@ -11,9 +11,9 @@ import msgspec
 from rota.cli.options import duration_option
 from rota.cli.parameters import Option
 from rota.cli.queue.job_builder import JobFields
-from rota.cli.queue.limit import parse_rate
 from rota.errors import SettingsError
 from rota.queue.arguments.option_fields import FIELDS, DedupeScope
+lazy from rota.cli.queue.limit import parse_rate
 
 SCOPES = ", ".join(get_args(DedupeScope))
 Priority = Annotated[int, Option("--priority", help="Higher priorities run first.", metavar="N")]

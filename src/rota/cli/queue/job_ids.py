@@ -13,9 +13,9 @@ from rota.errors import JobNotFound, RotaError, SettingsError
 from rota.io import terminal
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId, shortened
-from rota.queue.io.store import Store
 from rota.queue.job import Dedupe, JobRow, Scope
-from rota.queue.monitor.io.queries import MonitorQueries
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.monitor.io.queries import MonitorQueries
 
 PREFIX_DIGITS_MIN: Final = 8
 SELECT_ADVICE: Final = "Give whole ids of one database, or select it with --database NAME."

@@ -8,34 +8,35 @@ from uuid import UUID
 from rich.text import Text
 
 from rota.cli.commands import Group
-from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue import filters, history, job_ids, moving, retries, signals, streams, timeline
-from rota.cli.queue.job_ids import find
-from rota.cli.queue.names import warn_about_unknown_kinds
-from rota.cli.queue.running import run_on_store
+from rota.cli.queue import moving, signals, streams
 from rota.errors import SettingsError
 from rota.formats.durations import measured
 from rota.formats.text import visible
 from rota.io import terminal
 from rota.model.ids import JobId
 from rota.model.stored_options import labelled
-from rota.queue.admin.actions import Action
-from rota.queue.admin.hidden_fields import HiddenFields
-from rota.queue.admin.io.inspector import JobInspector
 from rota.queue.arguments.metadata import metadata_json, metadata_of, trace_context_of
-from rota.queue.history.retry_plan import StepChoice
-from rota.queue.io.store import Store
-from rota.queue.job import JobRow, State
-from rota.queue.monitor.conditions import limit_of
-from rota.queue.monitor.io.listing import list_page
-from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.overview import EVERYTHING
-from rota.queue.monitor.search import SearchPage
-from rota.queue.monitor.substates import Substate
-from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 from rota.queue.payloads.codec import readable
+lazy from rota.cli.messages import warn
+lazy from rota.cli.queue import filters, history, job_ids, retries, timeline
+lazy from rota.cli.queue.job_ids import find
+lazy from rota.cli.queue.names import warn_about_unknown_kinds
+lazy from rota.cli.queue.running import run_on_store
+lazy from rota.queue.admin.actions import Action
+lazy from rota.queue.admin.hidden_fields import HiddenFields
+lazy from rota.queue.admin.io.inspector import JobInspector
+lazy from rota.queue.history.retry_plan import StepChoice
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.job import JobRow, State
+lazy from rota.queue.monitor.conditions import limit_of
+lazy from rota.queue.monitor.io.listing import list_page
+lazy from rota.queue.monitor.io.waits import WaitQueries
+lazy from rota.queue.monitor.overview import EVERYTHING
+lazy from rota.queue.monitor.search import SearchPage
+lazy from rota.queue.monitor.substates import Substate
+lazy from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at, is_deferred
 
 app = Group(help="Add, list, inspect, retry, cancel and delete jobs.")
 Ids = Annotated[list[str], Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]

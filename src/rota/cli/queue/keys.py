@@ -9,8 +9,6 @@ from rota.app import App
 from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue import audit
-from rota.cli.queue.limit import parse_rate
 from rota.cli.queue.pause import with_app
 from rota.errors import JobNotFound, SettingsError
 from rota.formats.durations import duration
@@ -21,6 +19,8 @@ from rota.queue.conditions import KeyLimit
 from rota.queue.monitor.io.keys import key_backlogs, limit_backlog
 from rota.queue.monitor.keys import KEYS_MAX, KEYS_SHOWN, KeyBacklog, describe_change
 from rota.queue.payloads.codec import check_text
+lazy from rota.cli.queue import audit
+lazy from rota.cli.queue.limit import parse_rate
 
 app = Group(help="List the keys that jobs wait for, and change their limits.")
 

@@ -9,19 +9,19 @@ from rota.app import App
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue import audit
-from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.cli.queue.pause import with_app
 from rota.errors import SettingsError
 from rota.formats.hints import ROTA
 from rota.formats.units import parse_duration
 from rota.io import terminal
 from rota.io.actor import current_actor
-from rota.queue.admin.manual import check_limits
-from rota.queue.fleet.overrides import LimitOverride
 from rota.queue.io.overrides import read_overrides, reset_override, set_override
 from rota.queue.limits import Override, Rate
 from rota.queue.payloads.codec import check_text
+lazy from rota.cli.queue import audit
+lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
+lazy from rota.queue.admin.manual import check_limits
+lazy from rota.queue.fleet.overrides import LimitOverride
 
 
 def limit(  # noqa: PLR0917 - the options of a command

@@ -7,20 +7,20 @@ from click.exceptions import Exit
 
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Option
-from rota.cli.queue import filters
-from rota.cli.queue.by_filter import FilterCommand
-from rota.cli.queue.job_ids import find
-from rota.cli.queue.removal import Everything, Ids, check_selection
-from rota.cli.queue.running import run_on_store
 from rota.errors import SettingsError
 from rota.io import terminal
-from rota.queue.admin.actions import REFUSALS, Action, ActionOutcome, is_built_in
 from rota.queue.arguments.validation import checked_option
-from rota.queue.io.store import Store
-from rota.queue.job import JobRow, State
-from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.waits import Waiting, describe_waits
-from rota.queue.new_job import check_times
+lazy from rota.cli.queue import filters
+lazy from rota.cli.queue.by_filter import FilterCommand
+lazy from rota.cli.queue.job_ids import find
+lazy from rota.cli.queue.removal import Everything, Ids, check_selection
+lazy from rota.cli.queue.running import run_on_store
+lazy from rota.queue.admin.actions import REFUSALS, Action, ActionOutcome, is_built_in
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.job import JobRow, State
+lazy from rota.queue.monitor.io.waits import WaitQueries
+lazy from rota.queue.monitor.waits import Waiting, describe_waits
+lazy from rota.queue.new_job import check_times
 
 
 def move(  # noqa: PLR0917 - the options of a command

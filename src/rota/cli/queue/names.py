@@ -1,17 +1,17 @@
 """The names of kinds and states as users type them: synonyms, and suggestions for misspellings."""
 
-import difflib
 from collections.abc import Iterable, Mapping
 from typing import Final
+lazy import difflib
 
 import click
 
-from rota.cli.messages import warn
 from rota.formats.vocabulary import label
 from rota.io.postgres.database import Database
 from rota.queue.job import State
-from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.substates import Substate
+lazy from rota.cli.messages import warn
+lazy from rota.queue.monitor.io.queries import MonitorQueries
 
 _SYNONYMS: Final[Mapping[State | Substate, tuple[str, ...]]] = {
     State.QUEUED: ("pending", "waiting", "enqueued", "todo"),

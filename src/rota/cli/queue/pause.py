@@ -10,16 +10,16 @@ from rota.app import App
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue.filters import parse_age
-from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 from rota.errors import SettingsError
 from rota.formats.hints import ROTA
 from rota.formats.vocabulary import label
 from rota.io import terminal
-from rota.queue.io.machines import MachineStore
 from rota.queue.io.statements import queue_statements
-from rota.queue.monitor.io.queries import MonitorQueries
-from rota.queue.pause import Pause, PauseScope
+lazy from rota.cli.queue.filters import parse_age
+lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
+lazy from rota.queue.io.machines import MachineStore
+lazy from rota.queue.monitor.io.queries import MonitorQueries
+lazy from rota.queue.pause import Pause, PauseScope
 
 Kind = Annotated[
     str | None,

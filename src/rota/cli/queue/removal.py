@@ -9,18 +9,18 @@ from click.exceptions import Exit
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Argument, Option
 from rota.cli.queue import filters
-from rota.cli.queue.by_filter import FilterCommand
-from rota.cli.queue.job_ids import find
-from rota.cli.queue.running import run_on_store
 from rota.errors import SettingsError
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.io.actor import current_actor
-from rota.queue.admin.actions import CHANGES, REFUSALS, Action, Actor
-from rota.queue.admin.io.actions import JobActions
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
 from rota.queue.payloads.codec import check_text
+lazy from rota.cli.queue.by_filter import FilterCommand
+lazy from rota.cli.queue.job_ids import find
+lazy from rota.cli.queue.running import run_on_store
+lazy from rota.queue.admin.actions import CHANGES, REFUSALS, Action, Actor
+lazy from rota.queue.admin.io.actions import JobActions
 
 Ids = Annotated[list[str] | None, Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
 Everything = Annotated[bool, Option("--all", help="Select all jobs, without a filter.")]

@@ -11,7 +11,6 @@ from click.exceptions import Exit
 from rota.cli.options import confirm
 from rota.cli.parameters import Option
 from rota.cli.queue.by_filter import FilterCommand
-from rota.cli.queue.names import suggestion
 from rota.errors import SettingsError, StepError
 from rota.io import terminal
 from rota.io.actor import current_actor
@@ -26,9 +25,10 @@ from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepCho
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.waits import describe_waits
 from rota.queue.payloads.codec import check_text
 from rota.settings import shortened
+lazy from rota.cli.queue.names import suggestion
+lazy from rota.queue.monitor.waits import describe_waits
 
 KeepSignals = Annotated[
     bool, Option("--keep-signals", help="With --restart or --from-step, keep the signals that the job received.")

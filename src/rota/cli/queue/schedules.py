@@ -14,10 +14,7 @@ from rota.cli.commands import Group
 from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, duration_option, program_name
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue import audit, code_schedules, job_flags
-from rota.cli.queue.add import app_for_jobs, job_from_argument
-from rota.cli.queue.job_builder import JobBuilder
-from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
+from rota.cli.queue import code_schedules
 from rota.cli.queue.pause import with_app
 from rota.errors import EnqueueError, JobNotFound, PayloadError, SettingsError
 from rota.formats.hints import ROTA
@@ -25,6 +22,10 @@ from rota.io import terminal
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.periodic import Cron, Every, PeriodicRow
 from rota.queue.schedules import Schedule, label_of
+lazy from rota.cli.queue import audit, job_flags
+lazy from rota.cli.queue.add import app_for_jobs, job_from_argument
+lazy from rota.cli.queue.job_builder import JobBuilder
+lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 
 NAMESAKES_MAX: Final = 10_000
 """The most stored schedules that are read to see whether a tenant's has the name of one in the code."""

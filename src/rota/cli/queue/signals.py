@@ -1,33 +1,33 @@
 """`rota jobs signal` and `rota jobs send`: send a signal or a message to a job."""
 
-import asyncio
 import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Annotated, Any, Final
+lazy import asyncio
 
 import msgspec
 from click.exceptions import Exit
 
-from rota.app import App
-from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue import json_input
-from rota.cli.queue.job_ids import find, holder_of
-from rota.cli.queue.running import opened_app
 from rota.errors import PayloadError, SettingsError
 from rota.formats.hints import ROTA
-from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
-from rota.queue.arguments.signals import encode_message, encode_signal
 from rota.queue.arguments.validation import as_uuid
-from rota.queue.job import JobRow
-from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.waits import WaitType, similar_name
 from rota.queue.payloads.codec import check_text, readable
-from rota.queue.steps import RESULT_BYTES_MAX
-from rota.settings import shortened
+lazy from rota.app import App
+lazy from rota.cli.messages import warn
+lazy from rota.cli.queue import json_input
+lazy from rota.cli.queue.job_ids import find, holder_of
+lazy from rota.cli.queue.running import opened_app
+lazy from rota.formats.textfiles import TextFileError, read_text
+lazy from rota.queue.arguments.signals import encode_message, encode_signal
+lazy from rota.queue.job import JobRow
+lazy from rota.queue.monitor.io.waits import WaitQueries
+lazy from rota.queue.monitor.waits import WaitType, similar_name
+lazy from rota.queue.steps import RESULT_BYTES_MAX
+lazy from rota.settings import shortened
 
 STANDARD_INPUT: Final = "-"
 NAMES_SHOWN: Final = 5

@@ -1,19 +1,19 @@
 """`rota jobs stream`, and the end of a job's stream in `rota jobs show`."""
 
-import asyncio
 import json
 from typing import Annotated, Any
+lazy import asyncio
 
 import msgspec
 
 from rota.cli.options import Dsn, Schema
 from rota.cli.parameters import Argument, Option
-from rota.cli.queue.job_ids import find
-from rota.cli.queue.running import opened_app
 from rota.formats.hints import ROTA
 from rota.formats.text import visible
 from rota.io import terminal
-from rota.queue.streams import StreamTail
+lazy from rota.cli.queue.job_ids import find
+lazy from rota.cli.queue.running import opened_app
+lazy from rota.queue.streams import StreamTail
 
 
 def stream(

@@ -14,14 +14,14 @@ from rota.formats.text import visible
 from rota.io import terminal
 from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
-from rota.queue.admin.io.inspector import JobInspector
-from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, Related, RelatedGroup, RelatedJob
-from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, Timeline, TimelineStep
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.blockers import quoted
 from rota.queue.monitor.waits import describe_waits
 from rota.queue.payloads.codec import readable
 from rota.queue.steps import POSTPONED, STEPS_MAX, StepState, StepType
+lazy from rota.queue.admin.io.inspector import JobInspector
+lazy from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, Related, RelatedGroup, RelatedJob
+lazy from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, Timeline, TimelineStep
+lazy from rota.queue.monitor.blockers import quoted
 
 STATE_STYLES = {
     "done": "green",

@@ -20,12 +20,12 @@ from rota.errors import DatabaseAway
 from rota.formats.durations import measured
 from rota.formats.text import visible
 from rota.io import terminal
-from rota.io.full_screen import FullScreen
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.summary import RATE_S, KindSummary, ServerSummary, Summary, summarize
+lazy from rota.io.full_screen import FullScreen
 
 NAME_MIN = 12
 """The minimum width of the column of kind or worker names."""

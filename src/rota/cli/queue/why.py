@@ -24,11 +24,11 @@ from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import KeyHolder
 from rota.queue.payloads.codec import check_text
 from rota.runners.monitor.executions import with_workspaces
-from rota.runners.monitor.explain import explain_runner
 from rota.runners.monitor.io.status import RunnerStatus
 from rota.settings import Settings
-from rota.slots.client.io.from_settings import options_of
 from rota.slots.client.io.status import JobCall, calls_of, query_servers
+lazy from rota.runners.monitor.explain import explain_runner
+lazy from rota.slots.client.io.from_settings import options_of
 
 INDENT = 2
 KEY_DESCRIPTIONS = {

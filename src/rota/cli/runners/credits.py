@@ -14,10 +14,10 @@ from rota.cli.parameters import Option
 from rota.cli.runners.devices import OptionalOrg
 from rota.io import terminal
 from rota.runners import pairing
-from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.usage import CreditTotals, UsageRecorder
-from rota.runners.gateway.usage import PLACES, credits_of
 from rota.settings import Settings
+lazy from rota.runners.gateway.io.store import RunnerStore
+lazy from rota.runners.gateway.usage import PLACES, credits_of
 
 
 def show_credits(

@@ -11,7 +11,7 @@ from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.runners import pairing
 from rota.runners.gateway.io.devices import Devices
-from rota.runners.monitor.containers import ContainerSupport, short_digest, stored_support
+lazy from rota.runners.monitor.containers import ContainerSupport, short_digest, stored_support
 
 Org = Annotated[str, Option("--org", help="The organisation.", metavar="ORG")]
 OptionalOrg = Annotated[str | None, filter_option("--org", help="Show only this organisation.", metavar="ORG")]

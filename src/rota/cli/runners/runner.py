@@ -1,33 +1,40 @@
 """`rota runner pair|rotate|run|pause|resume`: pairs this machine with a gateway and runs it as a runner."""
 
-import asyncio
 from typing import Annotated
+lazy import asyncio
 
 import click
 from click.exceptions import Exit
 
 from rota.cli.commands import Group
-from rota.cli.health import ServiceHealth
 from rota.cli.options import Json, read_settings
 from rota.cli.parameters import Argument, Option
-from rota.cli.runtime import run as run_loop
 from rota.errors import SettingsError
 from rota.formats.units import MINUTE_S, parse_duration
 from rota.io import terminal
-from rota.io.logs import log
-from rota.io.logs.sources import log_sources
-from rota.io.net.tls import trusted
 from rota.model.runner_labels import parse_labels
-from rota.runners.agent.io.capabilities import HostCapabilities, probe, system
-from rota.runners.agent.io.display import make_display, startup_facts
-from rota.runners.agent.io.identity import FILE_NAME, read_identity
 from rota.runners.agent.io.instance_lock import lock_state_folder
-from rota.runners.agent.io.main import gateway_of, name_of, pool_credential, run_runner, runner_identity, state_folder
-from rota.runners.agent.io.pairing import pair as pair_with
-from rota.runners.agent.io.pairing import rotate as rotate_with
 from rota.runners.agent.io.pause import set_paused
 from rota.runners.pairing import OVERLAP_S_MAX
-from rota.settings import Settings
+lazy from rota.cli.health import ServiceHealth
+lazy from rota.cli.runtime import run as run_loop
+lazy from rota.io.logs import log
+lazy from rota.io.logs.sources import log_sources
+lazy from rota.io.net.tls import trusted
+lazy from rota.runners.agent.io.capabilities import HostCapabilities, probe, system
+lazy from rota.runners.agent.io.display import make_display, startup_facts
+lazy from rota.runners.agent.io.identity import FILE_NAME, read_identity
+lazy from rota.runners.agent.io.main import (
+    gateway_of,
+    name_of,
+    pool_credential,
+    run_runner,
+    runner_identity,
+    state_folder,
+)
+lazy from rota.runners.agent.io.pairing import pair as pair_with
+lazy from rota.runners.agent.io.pairing import rotate as rotate_with
+lazy from rota.settings import Settings
 
 app = Group(help="Run this machine as a runner, which connects to a gateway and executes its jobs.")
 

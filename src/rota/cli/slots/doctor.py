@@ -5,8 +5,8 @@ from typing import Final
 from rota.errors import SettingsError
 from rota.queue.monitor.health import Check, Level
 from rota.settings import Settings
-from rota.slots.client.io.from_settings import options_of
-from rota.slots.client.io.status import missing_programs_of, query_servers
+lazy from rota.slots.client.io.from_settings import options_of
+lazy from rota.slots.client.io.status import missing_programs_of, query_servers
 
 TIMEOUT_S: Final = 5.0
 """How long one exec server may take to answer."""

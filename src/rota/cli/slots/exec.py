@@ -1,6 +1,5 @@
 """`rota exec` runs a declared command on an exec server, streaming its input and output like a local command."""
 
-import asyncio
 import contextlib
 import os
 import stat
@@ -9,25 +8,26 @@ from collections.abc import Awaitable, Callable
 from functools import cache
 from pathlib import Path
 from typing import Annotated, BinaryIO, Final
+lazy import asyncio
 
 from rota.cli.options import duration_option, read_settings
 from rota.cli.parameters import Argument, Option
-from rota.cli.runtime import run as run_loop
 from rota.errors import ExecFailed, ExecStopped, NoSlot, RotaError, SettingsError
 from rota.formats.durations import span
 from rota.formats.text import visible
 from rota.interfaces.commands import Call, QueuePosition, Receipt, Run, Stdin
 from rota.io import terminal
-from rota.io.logs import log
 from rota.io.native import signals, streams
 from rota.io.process.cleanup import flush
-from rota.settings import Settings
-from rota.slots.client.io.call import ExecRun
-from rota.slots.client.io.client import SlotClient
-from rota.slots.client.io.from_settings import client_of
 from rota.slots.client.io.pending_file import PendingFile
 from rota.slots.messages import STDOUT_PREFIX_BYTES_MAX
+lazy from rota.cli.runtime import run as run_loop
 lazy from rota.cli.slots.unclaimed import UnclaimedCounter
+lazy from rota.io.logs import log
+lazy from rota.settings import Settings
+lazy from rota.slots.client.io.call import ExecRun
+lazy from rota.slots.client.io.client import SlotClient
+lazy from rota.slots.client.io.from_settings import client_of
 
 NO_SLOT_STATUS: Final = 75
 """The exit status for "try again later" (`EX_TEMPFAIL` in sysexits.h)."""

@@ -8,22 +8,22 @@ from typing import Annotated, Final
 from click.exceptions import Exit
 
 from rota.cli.commands import Group
-from rota.cli.health import ServiceHealth
 from rota.cli.options import Json, read_settings
 from rota.cli.parameters import Option
-from rota.cli.runtime import on_signals, run
 from rota.errors import SettingsError
 from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.io.health.state import DRAINING
 from rota.io.host import cpu_count
-from rota.io.logs import log
-from rota.io.logs.sources import log_sources
 from rota.io.process.system.prctl import hide_from_same_user
-from rota.slots.server.config import ExecConfig, read_exec_config
-from rota.slots.server.io.main import run_exec_server
-from rota.slots.server.io.programs import missing_programs
-from rota.slots.server.io.server import ExecServer
+lazy from rota.cli.health import ServiceHealth
+lazy from rota.cli.runtime import on_signals, run
+lazy from rota.io.logs import log
+lazy from rota.io.logs.sources import log_sources
+lazy from rota.slots.server.config import ExecConfig, read_exec_config
+lazy from rota.slots.server.io.main import run_exec_server
+lazy from rota.slots.server.io.programs import missing_programs
+lazy from rota.slots.server.io.server import ExecServer
 
 FILE_NAME: Final = "exec.toml"
 

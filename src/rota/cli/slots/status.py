@@ -4,8 +4,8 @@ If a database is configured, it also counts the unclaimed jobs that need those s
 these jobs yet.
 """
 
-import asyncio
 from typing import Annotated
+lazy import asyncio
 
 from click.exceptions import Exit
 from msgspec import structs
@@ -13,14 +13,14 @@ from rich.text import Text
 
 from rota.cli.options import Json, read_settings
 from rota.cli.parameters import Option
-from rota.cli.slots.unclaimed import count_by_service
 from rota.formats.durations import measured, span
 from rota.formats.text import visible
 from rota.io import terminal
-from rota.queue.monitor.io.unclaimed import Unclaimed
 from rota.slots.client.io.from_settings import options_of
-from rota.slots.client.io.status import ServerStatus, missing_programs_of, query_servers, services_of
 from rota.slots.messages import JobView, Overview
+lazy from rota.cli.slots.unclaimed import count_by_service
+lazy from rota.queue.monitor.io.unclaimed import Unclaimed
+lazy from rota.slots.client.io.status import ServerStatus, missing_programs_of, query_servers, services_of
 
 INSTANCE_SHOWN = 12
 

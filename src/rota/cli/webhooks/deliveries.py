@@ -9,13 +9,14 @@ from click.exceptions import Exit
 
 from rota.cli.options import Dsn, Json, Schema, duration_option
 from rota.cli.parameters import Argument, Option
-from rota.cli.webhooks import inputs, output
+from rota.cli.webhooks import inputs
 from rota.cli.webhooks.inputs import After, Limit, TargetId, Yes, unquoted
 from rota.errors import SettingsError, WebhookNotFound
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.webhooks.io.client import REPLAY_CHUNK, Webhooks
 from rota.webhooks.records import Delivery, DeliveryState, Target
+lazy from rota.cli.webhooks import output
 
 POLL_S: Final = 0.2
 """How often `test` checks its delivery."""

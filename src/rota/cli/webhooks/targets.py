@@ -7,7 +7,7 @@ import msgspec
 from rota.cli.commands import Group
 from rota.cli.options import Dsn, Json, Schema, duration_option
 from rota.cli.parameters import Argument, Option
-from rota.cli.webhooks import deliveries, inputs, output
+from rota.cli.webhooks import deliveries, inputs
 from rota.cli.webhooks.inputs import After, Limit, SecretFile, TargetId, Yes, unquoted
 from rota.errors import SettingsError
 from rota.formats.durations import duration
@@ -16,6 +16,7 @@ from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.webhooks.io.client import Webhooks
 from rota.webhooks.records import Target
+lazy from rota.cli.webhooks import output
 
 app = Group(help="Manage webhook targets, and inspect and replay their deliveries.")
 

@@ -11,7 +11,7 @@ from rota.errors import RotaError
 from rota.formats.text import visible
 from rota.io.backoff import Backoff
 from rota.io.clock import lease_clock
-from rota.io.logs.redaction import redacted
+lazy from rota.io.logs.redaction import redacted
 
 LASTING_S: Final = 30.0
 """How long after its first failure a task must fail again to be reported. Retention's rounds are further apart."""

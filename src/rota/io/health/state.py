@@ -4,11 +4,11 @@ A cause is a fixed text, because these routes need no token: the error itself, w
 docs/operations/deploying.md.
 """
 
-import asyncio
 import contextlib
 import time
 from collections.abc import Callable
 from typing import Final
+lazy import asyncio
 
 LIVE_PATH: Final = "/healthz"
 READY_PATH: Final = "/readyz"

@@ -23,9 +23,9 @@ from rota.io.logs.records import (
     has_program_handler,
     redacted_traceback,
 )
-from rota.io.logs.redaction import CHARS_MAX, redact, redact_whole, redacted
 from rota.settings import Settings
 lazy from rota.io.logs.output import Output, install_for_command, install_for_program
+lazy from rota.io.logs.redaction import CHARS_MAX, redact, redact_whole, redacted
 
 __all__ = [
     "CHARS_MAX",

@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from types import FrameType, TracebackType
 from typing import Any, Final
 
-from rota.io.logs.redaction import redact_whole, redacted
+lazy from rota.io.logs.redaction import redact_whole, redacted
 
 ExcInfo = tuple[type[BaseException], BaseException, TracebackType | None]
 

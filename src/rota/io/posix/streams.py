@@ -1,10 +1,10 @@
 """The standard streams of a command."""
 
-import asyncio
 import os
 import select
 from collections.abc import AsyncIterator
 from typing import TextIO
+lazy import asyncio
 
 
 def normalize() -> None:

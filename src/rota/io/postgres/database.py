@@ -30,7 +30,6 @@ from rota.io.cancellation import run_shielded
 from rota.io.net.roots import missing_roots_hint
 from rota.io.postgres import fragments, framework, shortage, startup
 from rota.io.postgres.dual_errors import also_as
-from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_server_condition, is_unavailable
 from rota.io.postgres.hosts import connect_to_any, declined_tls, total_timeout_s
 from rota.io.postgres.parameters import defaults_for, resolve
 from rota.io.postgres.pool import Lender
@@ -38,6 +37,7 @@ from rota.io.postgres.replicated_connection import ReplicatedConnection
 from rota.io.postgres.session_connection import ISOLATION
 from rota.io.postgres.timed_connection import TimedConnection
 from rota.settings import dsn_source
+lazy from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_server_condition, is_unavailable
 
 STATEMENT_TIMEOUT_MS: Final = 30_000
 """Rota's statements take milliseconds. One that takes this long should fail, so that its caller can react."""

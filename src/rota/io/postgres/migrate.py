@@ -25,8 +25,8 @@ from rota.io.postgres import schema_source
 from rota.io.postgres.database import Connection, Target, connect, fill_in, to_rota_error, why_read_only
 from rota.io.postgres.migration_sql import HAS_OBJECTS, LAST_ARCHIVED, LOCK, in_order, structure_only
 from rota.io.postgres.migration_sql import Migration as Migration  # noqa: PLC0414 - this exports the name
-from rota.io.postgres.upgrade import Options, Upgrade
 from rota.version import SERVER_VERSION_MIN, __version__
+lazy from rota.io.postgres.upgrade import Options, Upgrade
 
 ENCODINGS: Final = frozenset({"UTF8", "SQL_ASCII"})
 """The database encodings that can store any text unchanged."""

@@ -15,9 +15,9 @@ from rota import settings
 from rota.errors import SettingsError
 from rota.formats import dsn
 from rota.formats.dsn import DsnError, Host
-from rota.formats.textfiles import TextFileError, read_text
 from rota.io.logs.log import get_logger
-from rota.io.net.pem import ca_file, pem_file
+lazy from rota.formats.textfiles import TextFileError, read_text
+lazy from rota.io.net.pem import ca_file, pem_file
 
 log = get_logger(__name__)
 

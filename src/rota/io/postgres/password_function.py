@@ -15,8 +15,8 @@ from typing import Any, Final
 from rota.errors import DatabaseAway, SettingsError
 from rota.formats.dsn import PASSWORD_FUNCTION, Host
 from rota.io import timeouts
-from rota.io.importing import add_working_folder, import_module
 from rota.reflection.introspection import signature_of
+lazy from rota.io.importing import add_working_folder, import_module
 
 TIMEOUT_S: Final = 8.0
 """Less than the timeout for connecting, so that the error names the function."""

@@ -20,8 +20,8 @@ import asyncpg
 from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.postgres import shortage
-from rota.io.postgres.error_classes import is_at_limit
 from rota.io.postgres.shortage import StartWait
+lazy from rota.io.postgres.error_classes import is_at_limit
 
 IDLE_S: Final = 2.0
 """A spare connection is closed between one and two of these intervals after its last use."""

@@ -4,21 +4,21 @@ import re
 from typing import Final
 from urllib.parse import urlsplit
 
-from starlette.routing import BaseRoute, Mount
+lazy from starlette.routing import BaseRoute, Mount
 
 from rota.errors import ObjectError, SettingsError
 from rota.io.logs.log import get_logger
 from rota.objects.credentials import Credentials
 from rota.objects.io.folder import FolderStore
-from rota.objects.io.folder_server import FolderServer
 from rota.objects.io.providers import Provider, provider_of
-from rota.objects.io.s3 import S3ObjectStore
-from rota.objects.io.s3_client import S3Settings
 from rota.objects.keys import check_key
 from rota.objects.s3_headers import ENCRYPTION, KMS_KEY_ID
 from rota.objects.store import ObjectStore
 from rota.settings import Settings, path_of
 from rota.settings.loading import aws_variables
+lazy from rota.objects.io.folder_server import FolderServer
+lazy from rota.objects.io.s3 import S3ObjectStore
+lazy from rota.objects.io.s3_client import S3Settings
 
 FOLDER: Final = "folder:"
 S3: Final = "s3://"

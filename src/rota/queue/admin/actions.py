@@ -10,7 +10,7 @@ from msgspec import Struct
 from rota.model.ids import JobId
 from rota.queue.history.retry_plan import RetryPlan
 from rota.queue.job import ENDED, RetryOutcome, State
-from rota.queue.monitor.waits import Waiting, WaitType
+lazy from rota.queue.monitor.waits import Waiting, WaitType
 
 BUILT_IN_PREFIX: Final = "rota."
 

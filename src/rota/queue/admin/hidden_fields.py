@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from rota.errors import PayloadError
-from rota.queue.monitor.search import PayloadMatch
 from rota.queue.payloads.codec import SEALED
+lazy from rota.queue.monitor.search import PayloadMatch
 
 _STRING: Final = r'"(?:[^"\\]++|\\.?)*+"?'
 """A string, which the end of the text may have cut off."""

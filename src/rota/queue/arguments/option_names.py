@@ -1,8 +1,8 @@
 """Checks the names of keyword options against the TypedDict that declares them. Pure."""
 
-import difflib
 from collections.abc import Iterable
 from typing import Final
+lazy import difflib
 
 _FROM_OTHER_QUEUES: Final = {
     "acks_late": "Leave it out: a job always stays in the queue until it has ended. For False, use at_most_once.",

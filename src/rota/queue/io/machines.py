@@ -5,12 +5,12 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from rota.io.logs.redaction import redacted
 from rota.io.postgres.database import Database
-from rota.model.machines import FailingMachine
 from rota.queue.fleet.servers import LIVE_S
 from rota.queue.io.statements import queue_statements
 from rota.queue.payloads.codec import cut_text
+lazy from rota.io.logs.redaction import redacted
+lazy from rota.model.machines import FailingMachine
 
 
 class MachineStore:

@@ -1,9 +1,9 @@
 """Stores the limits that operators set. Workers read them with their polls."""
 
 from rota.io.postgres.database import Database
-from rota.queue.fleet.overrides import LimitOverride
 from rota.queue.io.statements import queue_statements
 from rota.queue.limits import Override
+lazy from rota.queue.fleet.overrides import LimitOverride
 
 
 async def read_overrides(database: Database) -> list[LimitOverride]:

@@ -3,12 +3,12 @@
 Every blocker is reported, not only the first, because removing just one would not start the job.
 """
 
-import difflib
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
+lazy import difflib
 
 from rota.formats.durations import duration
 from rota.formats.hints import ROTA, start_worker

@@ -11,10 +11,10 @@ from rota.model.ids import JobId
 from rota.queue.conditions import describe_limit
 from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.advice import Advice, Remedy, see_job
-from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
-from rota.queue.monitor.facts import Facts, KeyUse
-from rota.queue.monitor.health import Check, Level
 from rota.queue.monitor.keys import limit_command
+lazy from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
+lazy from rota.queue.monitor.facts import Facts, KeyUse
+lazy from rota.queue.monitor.health import Check, Level
 
 WAITING_MAX: Final = 10_000
 """Counting the jobs behind a failed one stops here."""

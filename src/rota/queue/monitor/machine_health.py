@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from rota.formats.hints import ROTA
-from rota.model.machines import FailingMachine
 from rota.queue.monitor.health import Check, Level
+lazy from rota.model.machines import FailingMachine
 
 SHOWN_MAX: Final = 20
 """Further machines are only counted."""

@@ -6,7 +6,7 @@ from typing import Final
 from rota.formats.hints import ROTA
 from rota.queue.monitor.advice import Advice
 from rota.queue.monitor.health import Check, Level
-from rota.queue.schedules import label_of
+lazy from rota.queue.schedules import label_of
 
 LATE_S: Final = 120.0
 """How long a schedule may wait for a worker, which is enough for an autoscaler to start one."""

@@ -1,11 +1,11 @@
 """What a queued job waits for: a signal or message, the end of a sleep, the next try of a step, or other jobs."""
 
-import difflib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from typing import Final
+lazy import difflib
 
 from rota.formats.durations import duration
 from rota.queue.job import JobRow, State

@@ -18,10 +18,10 @@ from rota.model.lease import Lease
 from rota.model.runner_labels import Labels, parse_labels
 from rota.runners import pairing, records
 from rota.runners.codes import FailureClass
-from rota.runners.gateway.usage import Rates, usage_of
-from rota.runners.matching import failure_class, required_template
 from rota.runners.messages import OpError
 from rota.runners.records import JobOutcome, NewRunnerJob, RunnerJob, version_key
+lazy from rota.runners.gateway.usage import Rates, usage_of
+lazy from rota.runners.matching import failure_class, required_template
 
 WAIT_S_MAX: Final = 60
 """Longer waits are capped at this, because many proxies close a request that is silent for longer."""

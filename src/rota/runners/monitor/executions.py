@@ -11,7 +11,7 @@ from rota.queue.job import JobRow, State
 from rota.queue.monitor.advice import see_job
 from rota.queue.monitor.blockers import Blocker
 from rota.queue.monitor.explain import Explanation
-from rota.runners.codes import JobType
+lazy from rota.runners.codes import JobType
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,16 +13,16 @@ from rota.formats.durations import duration
 from rota.formats.hints import ROTA
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.advice import Advice, Remedy
-from rota.queue.monitor.blockers import Blocker, paused
-from rota.queue.monitor.explain import Explanation, explain, headline
 from rota.queue.monitor.facts import Facts, PauseFacts
 from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
-from rota.runners.gateway.usage import credits_of
-from rota.runners.matching import is_eligible, needs_of, unmet_requirement
 from rota.runners.messages import Capabilities
-from rota.runners.monitor.containers import IMAGE_DIFFERS, Obstacle, connected_support
 from rota.runners.records import POOL, RunnerJob
+lazy from rota.queue.monitor.blockers import Blocker, paused
+lazy from rota.queue.monitor.explain import Explanation, explain, headline
+lazy from rota.runners.gateway.usage import credits_of
+lazy from rota.runners.matching import is_eligible, needs_of, unmet_requirement
+lazy from rota.runners.monitor.containers import IMAGE_DIFFERS, Obstacle, connected_support
 
 SHOWN_MAX: Final = 10
 """The most runners that an explanation lists."""
@@ -169,7 +169,12 @@ def _runner_blockers(job: RunnerJob, facts: RunnerFacts) -> Iterator[Blocker]:
     current = [runner for runner in eligible if runner.required_version is None]
     blockers = list(_capacity_blockers(job, facts, current, runner_noun, start)) if current else []
     if outdated and (blockers or not current):
-        yield Blocker("outdated", f"A connected {runner_noun} is too old to be given jobs.", _truncated(outdated), "update the runner")
+        yield Blocker(
+            "outdated",
+            f"A connected {runner_noun} is too old to be given jobs.",
+            _truncated(outdated),
+            "update the runner",
+        )
     yield from blockers
 
 
@@ -193,9 +198,7 @@ def _capacity_blockers(
         yield Blocker("avoids_runners", words, _truncated(facts.avoided), "wait for another runner, or connect one")
         working = [runner for runner in working if runner.runner_id not in facts.avoided]
     if not working:
-        yield Blocker(
-            "draining", f"Every suitable {runner_noun} is draining.", opens=start
-        )
+        yield Blocker("draining", f"Every suitable {runner_noun} is draining.", opens=start)
     elif not any(runner.free_slots for runner in working):
         yield Blocker(
             "slots_full",

@@ -9,10 +9,10 @@ from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.health import Check, Level
 from rota.runners.codes import JobType
 from rota.runners.gateway.api import RunnerBody
-from rota.runners.matching import is_eligible, needs_of, unmet_requirement
-from rota.runners.monitor.containers import BUBBLEWRAP_REFUSED, connected_support
 from rota.runners.monitor.explain import SHOWN_MAX, GatewayStatus, capabilities_of, outdated_runners
 from rota.runners.records import POOL, QueuedGroup
+lazy from rota.runners.matching import is_eligible, needs_of, unmet_requirement
+lazy from rota.runners.monitor.containers import BUBBLEWRAP_REFUSED, connected_support
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ import builtins
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Protocol, Unpack
-from zoneinfo import ZoneInfo
+lazy from zoneinfo import ZoneInfo
 
 from rota.errors import EnqueueError
 from rota.formats.durations import Duration
@@ -27,10 +27,10 @@ from rota.queue.schedules import (
     define,
     describe,
 )
-from rota.worker.handlers.handler import Handler
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.hooks.enqueueing import enqueueing
 from rota.worker.io.hooks.registry import Hooks
+lazy from rota.worker.handlers.handler import Handler
+lazy from rota.worker.io.hooks.enqueueing import enqueueing
 
 
 class RunOptions(RepeatableOptions, total=False):

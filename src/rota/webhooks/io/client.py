@@ -12,13 +12,10 @@ from rota.errors import WebhookError, WebhookNotFound
 from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.database import Connection, Database, statement
 from rota.io.postgres.statements import Statements
-from rota.queue.client.io import adapters
 from rota.queue.client.io.backend import Backend
 from rota.queue.monitor.overview import EVERYTHING, Viewer
-from rota.queue.monitor.webhook_health import COUNT_MAX
 from rota.settings import Settings
 from rota.webhooks import arguments, signing
-from rota.webhooks.addresses import AddressRule
 from rota.webhooks.arguments import FIRST_ID, LAST_ID
 from rota.webhooks.headers import checked as checked_headers
 from rota.webhooks.records import (
@@ -31,6 +28,9 @@ from rota.webhooks.records import (
     Page,
     Target,
 )
+lazy from rota.queue.client.io import adapters
+lazy from rota.queue.monitor.webhook_health import COUNT_MAX
+lazy from rota.webhooks.addresses import AddressRule
 
 SQL: Final = "rota.webhooks.io.sql"
 OLD_SECRETS_MAX: Final = 4

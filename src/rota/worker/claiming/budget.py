@@ -11,7 +11,7 @@ from rota.errors import SettingsError
 from rota.queue.declarations.kind_settings import LIMIT, KindSettings
 from rota.queue.declarations.queues import ALL_ROLES, DEFAULT_QUEUE, roles_of
 from rota.settings import Settings
-from rota.worker.handlers.handler import Handler
+lazy from rota.worker.handlers.handler import Handler
 
 DEFAULT_CONCURRENCY: Final = 20
 """Each thread and child process may hold a database connection, and PostgreSQL allows 100 by default."""

@@ -11,10 +11,10 @@ import asyncpg
 from rota.console.access import Role, User
 from rota.console.accounts import credentials, rights
 from rota.console.accounts.errors import AccountError
-from rota.console.accounts.io.passwords import hash_password
 from rota.console.accounts.io.statements import account_of, statements
 from rota.console.accounts.records import Account
 from rota.io.postgres.database import Connection, Database
+lazy from rota.console.accounts.io.passwords import hash_password
 
 UNCHANGED = sentinel("UNCHANGED")
 """Leaves a property as it is, where None is a value."""

@@ -36,8 +36,8 @@ from rota.queue.io.rows import STATES
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import cut_text
+lazy from rota.queue.monitor.waits import Waiting
 
 LOCK_WAITS_S: Final = (0.0, 0.02, 0.1, 0.3, 0.6)
 """The pause before each attempt to lock the jobs. Workers hold a row for milliseconds.

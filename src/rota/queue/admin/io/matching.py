@@ -7,13 +7,13 @@ from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.io.actions import CHUNK_MAX, ActionTransaction, JobActions
-from rota.queue.admin.io.retries import read_awaited
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import State
 from rota.queue.monitor.io.search import EXAMINED_MAX, JobSearch
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
+lazy from rota.queue.admin.io.retries import read_awaited
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,25 +12,23 @@ from datetime import datetime
 from typing import Any, Final, Protocol
 
 from rota.errors import DatabaseError, EnqueueError, RotaError
-from rota.io import sync_bridge
 from rota.io.loop_local import LoopLocal, in_event_loop
 from rota.io.postgres.bursts import Bursts, may_run_directly
 from rota.io.postgres.database import Database, Target
-from rota.io.postgres.error_classes import is_denied
 from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.metadata import as_revoked
 from rota.queue.batch_results import BatchReader
-from rota.queue.client.io import adapters, batches, bulk, steps
 from rota.queue.client.io.results import Decode, Results, as_json
-from rota.queue.client.io.single import statement_for
-from rota.queue.client.io.streams import NextItems, StreamReaders
 from rota.queue.io.rows import enqueue_statement, many_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
-from rota.queue.steps import Step
-from rota.queue.streams import StoredItem, StreamPage
 lazy from rota.interfaces.commands import QueuePosition
+lazy from rota.io import sync_bridge
 lazy from rota.io.postgres import migrate
+lazy from rota.io.postgres.error_classes import is_denied
+lazy from rota.queue.client.io import adapters, batches, bulk, steps
+lazy from rota.queue.client.io.single import statement_for
+lazy from rota.queue.client.io.streams import NextItems, StreamReaders
 lazy from rota.queue.io.schedules import schedule_rows, schedule_statement
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.io.queries import MonitorQueries
@@ -38,6 +36,8 @@ lazy from rota.queue.monitor.io.waits import WaitQueries
 lazy from rota.queue.monitor.waits import Waiting
 lazy from rota.queue.pause import Pause, PauseScope
 lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
+lazy from rota.queue.steps import Step
+lazy from rota.queue.streams import StoredItem, StreamPage
 
 READ_STREAM: Final = "async for item in app.stream(…)"
 

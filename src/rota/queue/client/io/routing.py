@@ -9,7 +9,6 @@ from functools import partial
 from typing import Any, Final
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
-from rota.io import sync_bridge
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
 from rota.io.postgres.shortage import StartWait
@@ -17,16 +16,17 @@ from rota.model.ids import BatchId, JobId
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
 from rota.queue.client.io.results import Decode
-from rota.queue.client.io.streams import NextItems
 from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, NewJob
-from rota.queue.steps import Step
-from rota.queue.streams import StoredItem
 from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
 lazy from rota.interfaces.commands import QueuePosition
+lazy from rota.io import sync_bridge
+lazy from rota.queue.client.io.streams import NextItems
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.waits import Waiting
 lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
+lazy from rota.queue.steps import Step
+lazy from rota.queue.streams import StoredItem
 
 OTHERS_WAIT_S: Final = 0.25
 """How long a successful search lets the other databases answer. Cancelling a query costs a new connection."""

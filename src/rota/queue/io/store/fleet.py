@@ -11,13 +11,13 @@ import msgspec
 from rota.io.postgres.database import Connection
 from rota.model.ids import Holder, JobId
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, decode_facts, encode_facts
-from rota.queue.fleet.declared_kinds import DeclaredKind
-from rota.queue.fleet.handler_waits import HandlerWait
 from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import State
-from rota.queue.pause import Pause, PauseScope
 from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic
+lazy from rota.queue.fleet.declared_kinds import DeclaredKind
+lazy from rota.queue.fleet.handler_waits import HandlerWait
+lazy from rota.queue.pause import Pause, PauseScope
 
 
 class Fleet(StorePart):

@@ -3,11 +3,11 @@
 from rota.io.postgres.database import Database
 from rota.model.ids import Holder
 from rota.queue.conditions import ALL_QUEUES, Served
-from rota.queue.io.schedules import SqlSchedules
 from rota.queue.io.statements import queue_statements
-from rota.queue.io.steps import SqlSteps
-from rota.queue.io.streams import SqlStreams
 from rota.reflection.lazy_attribute import lazy_attribute
+lazy from rota.queue.io.schedules import SqlSchedules
+lazy from rota.queue.io.steps import SqlSteps
+lazy from rota.queue.io.streams import SqlStreams
 
 
 class StorePart:

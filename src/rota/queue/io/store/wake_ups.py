@@ -5,11 +5,11 @@ from collections.abc import Collection, Sequence
 from datetime import datetime
 
 from rota.model.ids import Holder, JobId
-from rota.queue.claims.claim_cursor import ClaimCursor
 from rota.queue.io.store.claims import cursor_columns
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import CANCEL_GRACE_S, FullKind, Poll
 from rota.queue.limits import Override
+lazy from rota.queue.claims.claim_cursor import ClaimCursor
 
 
 class WakeUps(StorePart):

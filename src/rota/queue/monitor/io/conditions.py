@@ -9,10 +9,10 @@ from rota.queue.fleet.servers import LIVE_S
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.conditions import WAITING_MAX, BlockedKey, UnservedQueue, examine_conditions
 from rota.queue.monitor.facts import EndFacts, KeyUse
-from rota.queue.monitor.health import Check
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import awaited_key
+lazy from rota.queue.monitor.health import Check
 
 NAMED_MAX: Final = 3
 """The most keys, and the most queues, that get a finding of their own."""

@@ -4,9 +4,9 @@ from typing import Any, Final
 
 from rota.io.postgres.database import Database
 from rota.queue.monitor.conditions import WAITING_MAX, describe_use
-from rota.queue.monitor.io.conditions import uses_of_key
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.keys import KEYS_SHOWN, KeyBacklog, KeyBacklogs, KeyHold
+lazy from rota.queue.monitor.io.conditions import uses_of_key
 
 READ_MAX: Final = 50_000
 """With more jobs than this under one type of key, the keys are found in a sample."""

@@ -10,30 +10,12 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from rota.interfaces.commands import QueuedCall, QueuePosition
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.fleet.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
-from rota.queue.fleet.servers import LIVE_S
 from rota.queue.io.statements import queue_statements
-from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.limits import Override
-from rota.queue.monitor.facts import (
-    AHEAD_MAX,
-    PACE_MAX,
-    RIVALS_MAX,
-    Facts,
-    FleetFacts,
-    PauseFacts,
-    RivalKind,
-    RunningJob,
-    WorkerFacts,
-)
-from rota.queue.monitor.io.conditions import end_facts, key_uses
 from rota.queue.monitor.io.statistics import Spawn, Statistics, monitor_statements, scopes_of
-from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.io.webhooks import target_facts
 from rota.queue.monitor.overview import (
     COUNTS_MAX,
     ERROR_MAX,
@@ -46,8 +28,26 @@ from rota.queue.monitor.overview import (
     Overview,
     Viewer,
 )
-from rota.queue.monitor.queues import QueueList
-from rota.queue.monitor.series import Series, Span
+lazy from rota.interfaces.commands import QueuedCall, QueuePosition
+lazy from rota.queue.fleet.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
+lazy from rota.queue.fleet.servers import LIVE_S
+lazy from rota.queue.io.store import Store
+lazy from rota.queue.monitor.facts import (
+    AHEAD_MAX,
+    PACE_MAX,
+    RIVALS_MAX,
+    Facts,
+    FleetFacts,
+    PauseFacts,
+    RivalKind,
+    RunningJob,
+    WorkerFacts,
+)
+lazy from rota.queue.monitor.io.conditions import end_facts, key_uses
+lazy from rota.queue.monitor.io.waits import WaitQueries
+lazy from rota.queue.monitor.io.webhooks import target_facts
+lazy from rota.queue.monitor.queues import QueueList
+lazy from rota.queue.monitor.series import Series, Span
 
 FAILURES_SEARCHED: Final = 2000
 """How many of the last failures are read to find a tenant's, before its own are sorted instead."""

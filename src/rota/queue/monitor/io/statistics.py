@@ -10,17 +10,17 @@ from datetime import datetime
 from typing import Any, Final
 
 from rota.io.clock import lease_clock
-from rota.io.health.housekeeping import HousekeepingFailures
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.model.ids import JobId
-from rota.queue.fleet.servers import LIVE_S
 from rota.queue.job import ENDED, State
-from rota.queue.monitor.overview import JobCount, Viewer, counted_at
-from rota.queue.monitor.queues import QUEUES_MAX, RATE_SAMPLE_MAX, QueueList, QueueSummary
-from rota.queue.monitor.search import ALL_IDS, IdBounds, SearchFilter
-from rota.queue.monitor.series import STEPS, Point, Series, Span
+lazy from rota.io.health.housekeeping import HousekeepingFailures
+lazy from rota.queue.fleet.servers import LIVE_S
+lazy from rota.queue.monitor.overview import JobCount, Viewer, counted_at
+lazy from rota.queue.monitor.queues import QUEUES_MAX, RATE_SAMPLE_MAX, QueueList, QueueSummary
+lazy from rota.queue.monitor.search import ALL_IDS, IdBounds, SearchFilter
+lazy from rota.queue.monitor.series import STEPS, Point, Series, Span
 
 QUEUED_LIVE_MAX: Final = 25_000
 """The most open jobs that each reader counts for itself, which takes about 10 ms. Longer queues share a count."""

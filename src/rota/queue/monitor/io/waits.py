@@ -13,13 +13,13 @@ from rota.model.ids import JobId
 from rota.queue.arguments.signals import UNREAD_MAX
 from rota.queue.fleet.servers import LIVE_S
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.cycles import Cycle, Waiter, cycle_of, cycles_among
-from rota.queue.monitor.facts import AwaitedJob, WaitFacts
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.substates import Substate
-from rota.queue.monitor.wait_blockers import WAITS_SHOWN
-from rota.queue.monitor.wait_health import EndlessWaits, StraySignals, UnservedJobs, WaitHealth
-from rota.queue.monitor.waits import WAIT_TYPES, WaitCounts, Waiting, WaitType, due_at, is_deferred
+lazy from rota.queue.monitor.cycles import Cycle, Waiter, cycle_of, cycles_among
+lazy from rota.queue.monitor.facts import AwaitedJob, WaitFacts
+lazy from rota.queue.monitor.wait_blockers import WAITS_SHOWN
+lazy from rota.queue.monitor.wait_health import EndlessWaits, StraySignals, UnservedJobs, WaitHealth
+lazy from rota.queue.monitor.waits import WAIT_TYPES, WaitCounts, Waiting, WaitType, due_at, is_deferred
 
 AWAITED_SHOWN: Final = 5
 """The most jobs of one join that an explanation names."""

@@ -5,8 +5,8 @@ from rota.queue.job import JobRow
 from rota.queue.monitor.facts import TargetFacts
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.overview import EVERYTHING, Viewer
-from rota.queue.monitor.webhook_health import COUNT_MAX, TroubledTarget, TroubledTargets
 from rota.settings import WEBHOOK_KIND
+lazy from rota.queue.monitor.webhook_health import COUNT_MAX, TroubledTarget, TroubledTargets
 
 
 async def troubled_targets(database: Database, viewer: Viewer = EVERYTHING, *, limit: int = 5) -> TroubledTargets:

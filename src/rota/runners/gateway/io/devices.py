@@ -15,8 +15,8 @@ from rota.errors import DeviceNotFound, PairingError
 from rota.formats.hints import ROTA
 from rota.runners import pairing
 from rota.runners.gateway.io.tables import GatewayTables
-from rota.runners.handshake import credential_digest
-from rota.runners.records import AuditNote, AuditRow, Device, DisabledOrg
+lazy from rota.runners.handshake import credential_digest
+lazy from rota.runners.records import AuditNote, AuditRow, Device, DisabledOrg
 
 DEVICES_MAX = 1000
 """The most devices in one listing."""

@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Final
 
 from rota.runners.gateway.io.tables import GatewayTables
-from rota.runners.gateway.usage import charge
+lazy from rota.runners.gateway.usage import charge
 
 RECORDED_MAX: Final = 500
 """The most jobs per pass."""

@@ -6,8 +6,8 @@ from typing import Final
 from rota.errors import SettingsError
 from rota.io.posix_only import is_posix
 from rota.queue.monitor.health import Check, Level
-from rota.runners.local.io.probe import Found, local_scratch, local_settings, probe
 from rota.settings import Settings
+lazy from rota.runners.local.io.probe import Found, local_scratch, local_settings, probe
 
 ABOUT: Final = "local mode"
 

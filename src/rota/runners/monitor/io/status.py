@@ -13,24 +13,24 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-import aiohttp
 import msgspec
+lazy import aiohttp
 
 from rota.io.net.roots import missing_roots_hint
-from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.queue.job import JobRow, State
-from rota.queue.monitor.explain import Explanation
 from rota.queue.monitor.facts import AHEAD_MAX, PauseFacts
-from rota.runners.gateway import api
-from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.tables import GatewayTables
-from rota.runners.monitor.executions import CreditsRow, ExecutionJob
-from rota.runners.monitor.explain import GatewayStatus, RunnerFacts, explain_wait
-from rota.runners.monitor.health import RunnerHealth
-from rota.runners.records import AuditRow, RunnerJob, SessionSummary
 from rota.settings import Settings
+lazy from rota.io.net.tls import trusted_gateways
+lazy from rota.queue.monitor.explain import Explanation
+lazy from rota.runners.gateway import api
+lazy from rota.runners.gateway.io.store import RunnerStore
+lazy from rota.runners.monitor.executions import CreditsRow, ExecutionJob
+lazy from rota.runners.monitor.explain import GatewayStatus, RunnerFacts, explain_wait
+lazy from rota.runners.monitor.health import RunnerHealth
+lazy from rota.runners.records import AuditRow, RunnerJob, SessionSummary
 
 LIVE_S: Final = 60.0
 """A gateway counts as live if it registered within this time. It does so every 10 seconds."""

@@ -6,7 +6,7 @@ from rota.errors import SettingsError
 from rota.io.net.pem import ca_file
 from rota.settings import Settings
 from rota.slots.client.address import PORT, parse_addresses
-from rota.slots.client.io.client import ClientOptions, SlotClient
+lazy from rota.slots.client.io.client import ClientOptions, SlotClient
 
 
 def client_of(settings: Settings) -> SlotClient:

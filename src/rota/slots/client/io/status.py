@@ -13,8 +13,8 @@ from typing import Final
 from rota.formats.durations import span
 from rota.io import timeouts
 from rota.slots.client.address import Address
-from rota.slots.client.io.connection import NoBroker, SocketConnection
 from rota.slots.messages import Hello, Overview, Query, ServerMessage
+lazy from rota.slots.client.io.connection import NoBroker, SocketConnection
 
 DIALS_MAX: Final = 32
 """The most connections made to one address in one query."""
