@@ -5,7 +5,8 @@ from dataclasses import replace
 from rota.interfaces.commands import ExecCapacity, KindShare, QueuedCall, QueuePosition
 from rota.model.ids import Holder
 from rota.queue.fleet.capacity_report import ServerFacts
-from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
+from rota.queue.fleet.liveness import LIVE_S, STALE_S
+from rota.queue.fleet.servers import OrphanKind, Server, ServerRow
 from rota.queue.periodic import Declared, PutPeriodic
 from tests.conformance.queues import HOLDER, OTHER, Queue
 

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from rota.queue.fleet.servers import LIVE_S
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.job import ClaimRequest, NewJob, Outcome, State
 from rota.queue.limits import Limits, Rate
 from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue

@@ -8,6 +8,7 @@ import atexit
 import builtins
 import gc
 import importlib
+import inspect
 import json
 import os
 import runpy
@@ -31,6 +32,8 @@ def _load(modules: list[str]) -> None:
             # An earlier release lacks some of them.
             if not f"{name}.".startswith(f"{error.name}."):
                 raise
+    for name in [name for name in sys.modules if name.startswith("rota.cli.") and name in modules]:
+        inspect.getmembers(sys.modules[name])  # This loads the command's lazy imports.
     gc.freeze()
     gc.enable()
 

@@ -8,7 +8,8 @@ from typing import Any
 from rota.model.ids import Holder, JobId
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.fleet.declared_kinds import DeclaredKind
-from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
+from rota.queue.fleet.liveness import LIVE_S, STALE_S
+from rota.queue.fleet.servers import OrphanKind, Server, ServerRow
 from rota.queue.job import State
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.fleet import MemoryFleet, pass_payload

@@ -14,7 +14,7 @@ from rota.model.lease import Lease
 from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import CRASHES_MAX, INTERRUPTED, NOT_REPEATED, SOLO_CRASHES_MAX
 from rota.queue.failures import Failure
-from rota.queue.fleet.servers import CLOCK_AHEAD_S
+from rota.queue.fleet.liveness import CLOCK_AHEAD_S
 from rota.queue.history.tries import TryEnd
 from rota.queue.job import (
     CANCEL_GRACE_S,

@@ -167,7 +167,7 @@ def main() -> None:
     # JSON is the same however the command was started.
     command_name.choose(PLAIN if as_json else command_name.inherited(PLAIN))
     usage_name = None if ROTA.text == PLAIN else ROTA.text
-    with exiting_on_error(as_json=as_json):
+    with exiting_on_error(as_json=as_json), gc_tuning.skipping_last_collections():
         # In standalone mode, click prints usage errors itself, as text.
         # Unless it is given the arguments, it expands wildcards and variables in them on Windows, even in a payload.
         sys.exit(app(sys.argv[1:], prog_name=usage_name, standalone_mode=not as_json) or 0)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from rota.io.native import signals
+from rota.io.process import gc_tuning
 
 
 def on_signals(stop: Callable[[], None]) -> None:
@@ -50,6 +51,7 @@ async def cancel_on_signals[T](work: Coroutine[Any, Any, T]) -> T | None:
 
 def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine, on uvloop if that is installed, and returns its exit status."""
+    gc_tuning.serve()
     try:
         import uvloop  # noqa: PLC0415 - not available on every platform
     except ImportError:

@@ -70,6 +70,13 @@ def test_a_fork_finds_the_clients_of_an_app_loaded() -> None:
     assert {name for name in modules if name.startswith("rota.")} == set()
 
 
+@pytest.mark.slow
+def test_a_fork_finds_what_is_imported_lazily_loaded_but_no_large_library() -> None:
+    modules = loaded("import rota.app.before_fork")
+    assert {"rota.queue.io.streams", "rota.queue.client.io.bulk", "rota.steps.io.run", "rota.queue.periodic"} <= modules
+    assert modules & HEAVY == set()
+
+
 def test_an_exit_hook_from_before_the_first_call_still_has_the_open_loop() -> None:
     program = """
 import asyncio, atexit
@@ -103,6 +110,11 @@ def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> Non
     modules = rota(*words, "--help")
     assert f"rota.cli.{COMMANDS[words[0]].module}" in modules
     assert modules & HEAVY == set()
+
+
+@pytest.mark.parametrize("group", ["jobs", "runner", "webhooks"])
+def test_the_help_of_a_group_imports_no_client(group: str) -> None:
+    assert rota(group, "--help") & (HEAVY | {"asyncpg", "pydantic", "rota.app"}) == set()
 
 
 @pytest.mark.ci

@@ -13,12 +13,13 @@ import asyncio
 import contextlib
 import contextvars
 import functools
-import importlib.resources
+import importlib
 import math
 import re
 import ssl
 from collections.abc import AsyncIterator, Coroutine, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, Final, Literal
 
 import asyncpg
@@ -116,9 +117,8 @@ def _texts(package: str) -> dict[str, str]:
     A statement needed at shutdown must not be read only then: the process may have run out of file descriptors, or
     another version of Rota may have been installed.
     """
-    entries = importlib.resources.files(package).iterdir()
-    files = (file for entry in entries for file in (entry.iterdir() if entry.is_dir() else [entry]))
-    return {file.name: file.read_text(encoding="utf-8") for file in files if file.name.endswith(".sql")}
+    (folder,) = importlib.import_module(package).__path__
+    return {file.name: file.read_text(encoding="utf-8") for file in Path(folder).rglob("*.sql")}
 
 
 def fill_in(text: str, *, schema: str) -> str:

@@ -3,14 +3,14 @@
 `fragments.sql` defines the fragments and describes their syntax. A parameter is written as `$name`.
 """
 
-import importlib.resources
 import re
+from pathlib import Path
 from typing import Final
 
 from rota.model.stored_options import COLUMNS
 
 _FILES: Final = ("fragments.sql", "claim_fragments.sql")
-_SOURCE: Final = "".join(importlib.resources.files(__package__).joinpath(name).read_text("utf-8") for name in _FILES)
+_SOURCE: Final = "".join(Path(__file__).with_name(name).read_text("utf-8") for name in _FILES)
 _FRAGMENTS: Final[dict[str, tuple[list[str], str]]] = {
     name: (re.findall(r"\w+", parameters), body.strip())
     for name, parameters, body in re.findall(r"^:(\w+)(.*) =\n((?: .*\n)+)", _SOURCE, flags=re.MULTILINE)

@@ -6,15 +6,15 @@ existing one. The *routines* (functions, views, triggers and fixed grants) are i
 
 import functools
 import hashlib
-import importlib.resources
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 from rota.io.postgres.fragments import expand
 
-FOLDER: Final = importlib.resources.files("rota") / "schema"
+FOLDER: Final = Path(__file__).parents[2] / "schema"
 
 FUNCTIONS: Final = ("FUNCTION", "PROCEDURE")
 TRACKED: Final = ("VIEW", "TRIGGER", "GRANT")

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 from rota.io.postgres.database import Database
-from rota.queue.fleet.servers import LIVE_S
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.io.statements import queue_statements
 from rota.queue.payloads.codec import cut_text
 lazy from rota.io.logs.redaction import redacted

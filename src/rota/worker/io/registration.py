@@ -16,8 +16,9 @@ from rota.io.logs.log import get_logger
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, change_key
 from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.liveness import LIVE_S, SEEN_EVERY_S
 from rota.queue.fleet.orphans import OrphanWarnings, advice_for, queues_of
-from rota.queue.fleet.servers import LIVE_S, SEEN_EVERY_S, ClockReading, Server, set_back_between
+from rota.queue.fleet.servers import ClockReading, Server, set_back_between
 from rota.queue.io.store import Store
 from rota.queue.periodic import GONE_S, MarkPeriodic, PutPeriodic, latest, reconcile
 

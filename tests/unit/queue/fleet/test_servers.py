@@ -4,7 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from rota.queue.fleet.servers import CLOCK_AHEAD_S, ClockReading, set_back_between
+from rota.queue.fleet.liveness import CLOCK_AHEAD_S
+from rota.queue.fleet.servers import ClockReading, set_back_between
 
 NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
 

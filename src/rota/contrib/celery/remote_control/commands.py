@@ -16,7 +16,7 @@ from rota.contrib.celery.remote_control import control
 from rota.errors import SettingsError
 from rota.formats.hints import ROTA
 from rota.queue.declarations.queues import WEBHOOK_QUEUE
-from rota.queue.fleet.servers import SEEN_EVERY_S
+from rota.queue.fleet.liveness import SEEN_EVERY_S
 
 ANSWERS_S: Final = 2 * SEEN_EVERY_S
 """How long after its last registration a `rota worker` still counts as answering."""

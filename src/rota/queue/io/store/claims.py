@@ -13,7 +13,6 @@ from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.arguments.validation import PRIORITY_MIN
 from rota.queue.claims.kind_groups import KindGroups
-from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
 from rota.queue.io.rows import (
     claimed_jobs,
     finish_parameters,
@@ -32,6 +31,7 @@ from rota.queue.job import (
 from rota.queue.limits import NO_LIMITS
 from rota.queue.payloads.noted import NotedJson
 lazy from rota.queue.claims.claim_cursor import ClaimCursor, QueueHead
+lazy from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
 lazy from rota.queue.prospects import Prospects
 
 RESULT_LENGTH_MAX: Final = 10_000

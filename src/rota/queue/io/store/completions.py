@@ -21,7 +21,6 @@ from rota.errors import DatabaseAway
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection
 from rota.model.ids import BatchId, JobId
 from rota.model.lease import Lease
-from rota.queue import periodic
 from rota.queue.arguments.key_order import has_keys, split_follow_ups
 from rota.queue.failures import Failure
 from rota.queue.history.tries import TRIES_KEPT, EndReason, TryEnd
@@ -53,6 +52,7 @@ from rota.queue.job import (
     failure_to_store,
 )
 from rota.queue.payloads.noted import NotedJson
+lazy from rota.queue import periodic
 
 SWEEP_MAX: Final = 1000
 """The most leases that one sweep ends, and so the most rows that it locks at once."""

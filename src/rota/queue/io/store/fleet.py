@@ -10,14 +10,15 @@ import msgspec
 
 from rota.io.postgres.database import Connection
 from rota.model.ids import Holder, JobId
-from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, decode_facts, encode_facts
-from rota.queue.fleet.servers import LIVE_S, STALE_S, OrphanKind, Server, ServerRow
+from rota.queue.fleet.liveness import LIVE_S, STALE_S
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import State
-from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic
+lazy from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, decode_facts, encode_facts
 lazy from rota.queue.fleet.declared_kinds import DeclaredKind
 lazy from rota.queue.fleet.handler_waits import HandlerWait
+lazy from rota.queue.fleet.servers import OrphanKind, Server, ServerRow
 lazy from rota.queue.pause import Pause, PauseScope
+lazy from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic
 
 
 class Fleet(StorePart):
@@ -29,7 +30,7 @@ class Fleet(StorePart):
         *,
         running: Mapping[str, int],
         draining: bool = False,
-        facts: ServerFacts = NO_FACTS,
+        facts: ServerFacts | None = None,
         declared: Mapping[str, DeclaredKind] | None = None,
         stale_s: float = STALE_S,
         now: datetime | None = None,
@@ -53,7 +54,7 @@ class Fleet(StorePart):
             draining=draining,
             limits=json.dumps(dict(server.limits)),
             stale_s=stale_s,
-            facts=encode_facts(facts),
+            facts=encode_facts(facts or NO_FACTS),
             declared=json.dumps({name: asdict(kind) for name, kind in (declared or {}).items()}),
             now=now,
             settings=None if server.settings is None else json.dumps(dict(server.settings)),

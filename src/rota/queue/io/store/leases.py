@@ -5,7 +5,7 @@ from datetime import datetime
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
-from rota.queue.fleet.servers import CLOCK_AHEAD_S
+from rota.queue.fleet.liveness import CLOCK_AHEAD_S
 from rota.queue.io.store.part import StorePart
 from rota.queue.payloads.codec import encode
 from rota.queue.progress import step_of

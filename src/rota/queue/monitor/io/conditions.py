@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Final
 
 from rota.io.postgres.database import Database
-from rota.queue.fleet.servers import LIVE_S
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.conditions import WAITING_MAX, BlockedKey, UnservedQueue, examine_conditions
 from rota.queue.monitor.facts import EndFacts, KeyUse

@@ -10,7 +10,7 @@ from rota.errors import DatabaseError
 from rota.io.clock import lease_clock
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Connection, Database
-from rota.queue.fleet.servers import LIVE_S
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.io.overrides import read_overrides
 from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store

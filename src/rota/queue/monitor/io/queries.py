@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.limits import Override
@@ -30,7 +31,6 @@ from rota.queue.monitor.overview import (
 )
 lazy from rota.interfaces.commands import QueuedCall, QueuePosition
 lazy from rota.queue.fleet.capacity_report import calls_of, competing_kinds, convert_facts, position_of_queued
-lazy from rota.queue.fleet.servers import LIVE_S
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.facts import (
     AHEAD_MAX,

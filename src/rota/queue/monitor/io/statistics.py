@@ -14,9 +14,9 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.model.ids import JobId
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.job import ENDED, State
 lazy from rota.io.health.housekeeping import HousekeepingFailures
-lazy from rota.queue.fleet.servers import LIVE_S
 lazy from rota.queue.monitor.overview import JobCount, Viewer, counted_at
 lazy from rota.queue.monitor.queues import QUEUES_MAX, RATE_SAMPLE_MAX, QueueList, QueueSummary
 lazy from rota.queue.monitor.search import ALL_IDS, IdBounds, SearchFilter

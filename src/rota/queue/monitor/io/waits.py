@@ -11,7 +11,7 @@ import msgspec
 from rota.io.postgres.database import Connection, Database
 from rota.model.ids import JobId
 from rota.queue.arguments.signals import UNREAD_MAX
-from rota.queue.fleet.servers import LIVE_S
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.substates import Substate
