@@ -53,8 +53,6 @@ from rota.worker.claiming.budget import concurrency_of
 from rota.worker.io.children import fork_server
 from rota.worker.io.hooks.lifespan import LifespanError
 from rota.worker.io.leases.watchdog import PROGRAM
-lazy from rota.contrib.celery import beat
-lazy from rota.contrib.celery.worker import program
 
 FORCE_SIGNAL = signal.SIGINT
 """The signal by which the supervisor forces its workers to stop. They have their own sessions, so a Ctrl-C in the
@@ -294,8 +292,12 @@ def _list_tasks(app: App) -> None:
     for line in textwrap.wrap(", ".join(names), break_long_words=False, break_on_hyphens=False):
         log.show(f"tasks: {line}")
     schedules = [(name, app._passes[name].schedule) for name in names if name in app._passes]
-    if celery_app.is_loaded() and beat.runs_in_workers(celery := program.node.app):
-        schedules += [(name, entry.get("schedule")) for name, entry in celery.conf.beat_schedule.items()]
+    if celery_app.is_loaded():
+        from rota.contrib.celery import beat  # noqa: PLC0415 - needs Celery
+        from rota.contrib.celery.worker import program  # noqa: PLC0415 - the import loads the selected app
+
+        if beat.runs_in_workers(celery := program.node.app):
+            schedules += [(name, entry.get("schedule")) for name, entry in celery.conf.beat_schedule.items()]
     for name, timing in schedules:
         log.show(f"schedule: {name} ({timing})")
 

@@ -160,7 +160,7 @@ def test_invalid_options_are_rejected(rota: Rota) -> None:
         (("--cursor", "last"), "Invalid job id 'last'"),
         (("--schema", "Rota"), "Invalid --schema 'Rota': use up to 41 lower-case letters"),
         (("--schema", "pg_x"), "Invalid --schema 'pg_x'"),
-        (("--colour", "red"), "No such option: --colour"),
+        (("--colour", "red"), "No such option '--colour'"),
         (("more",), "unexpected extra argument"),
     ]
     for (_, message), done in zip(cases, rota.each(*(("jobs", "list", *options) for options, _ in cases)), strict=True):

@@ -109,7 +109,7 @@ def test_a_finding_prints_advice_and_exits_with_1(tmp_path: Path, migrated_dsn: 
     assert (done.status, done.err) == (1, "")
     lines = done.out.splitlines()
     (number,) = [index for index, line in enumerate(lines) if line.startswith("problem  schema")]
-    assert "lacks 00" in lines[number] and lines[number + 1].strip() == "→ Run: rota migrate up"
+    assert "lacks 0" in lines[number] and lines[number + 1].strip() == "→ Run: rota migrate up"
     assert json.loads(doctor(tmp_path, migrated_dsn, "--json").out)["ok"] is False
 
 

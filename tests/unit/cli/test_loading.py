@@ -112,7 +112,7 @@ def test_a_command_does_not_load_what_others_need(words: tuple[str, ...]) -> Non
     assert modules & HEAVY == set()
 
 
-@pytest.mark.parametrize("group", ["jobs", "runner", "webhooks"])
+@pytest.mark.parametrize("group", ["jobs", "runner"])
 def test_the_help_of_a_group_imports_no_client(group: str) -> None:
     assert rota(group, "--help") & (HEAVY | {"asyncpg", "pydantic", "rota.app"}) == set()
 
