@@ -107,7 +107,7 @@ async def test_words_after_the_service_are_its_own_unless_they_are_exactly_an_op
 
 @pytest.mark.parametrize(
     ("words", "message"),
-    [("--priorty 3 say", "No such option: --priorty"), ("say x -o", "Option '-o' requires an argument")],
+    [("--priorty 3 say", "No such option '--priorty'"), ("say x -o", "Option '-o' requires an argument")],
 )
 async def test_a_mistake_in_the_options_of_rota_exec_is_named(server: StandIn, words: str, message: str) -> None:
     status, out, err = await run(server, "exec", *words.split())
