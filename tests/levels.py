@@ -2,7 +2,7 @@
 
 test   nearly every feature once: `./dev test`. This is the default.
 ci     what needs other programs or versions, and slow tests of rare cases: `.ci/run` adds these.
-soak   full sizes, new seeds, the code of earlier releases and the benchmarks: `./dev soak`.
+soak   full sizes, new seeds, upgrades from earlier releases and the benchmarks: `./dev soak`.
 
 The markers `ci` and `soak` move a file, a test or a case further down this list. `matrix` moves all cases of a test but
 the first to `soak`.

@@ -37,7 +37,7 @@ def run(program, dsn):
         sys.exit(pytest.main(["-qq", program.name]))
     for value in runpy.run_path(str(program), run_name="__main__").values():
         if isinstance(value, App):
-            print("tasks:", sorted(value.handlers))
+            print("tasks:", sorted(value._handlers))
 
 
 def exit_quickly():

@@ -1,5 +1,6 @@
 """The statements, commands and services of the last release work on this schema."""
 
+import asyncio
 import json
 
 import asyncpg
@@ -37,15 +38,15 @@ async def result_columns(dsn, statements):
         await conn.close()
 
 
-async def test_every_statement_can_be_prepared_and_keeps_its_columns(site_of):
+def test_every_statement_can_be_prepared_and_keeps_its_columns(site_of):
     upgraded, installed = site_of(LAST_RELEASE), site_of(CURRENT)
     upgraded.write("")
     statements = json.loads(upgraded.run(PRINT_STATEMENTS))
     assert statements and all(path.startswith(upgraded.environ["PYTHONPATH"]) for path in statements)
-    before = await result_columns(upgraded.dsn, statements)
+    before = asyncio.run(result_columns(upgraded.dsn, statements))
     upgrade(upgraded)
-    assert await result_columns(upgraded.dsn, statements) == before
-    assert await result_columns(installed.dsn, statements) == before
+    assert asyncio.run(result_columns(upgraded.dsn, statements)) == before
+    assert asyncio.run(result_columns(installed.dsn, statements)) == before
 
 
 @pytest.mark.parametrize("release", [LAST_RELEASE, pytest.param(CURRENT, marks=pytest.mark.soak)])

@@ -2,11 +2,14 @@
 
 import json
 import signal
+from contextlib import contextmanager
+from itertools import permutations
 
 import pytest
 
+from bench.upgrade.deployment import LAST_RELEASE
 from rota.io.net.loopback import free_port
-from tests.compat.deployment import CURRENT, Deployment
+from tests.compat.deployment import CURRENT, Deployment, each_release, environ_of, upgrade, use_release
 from tests.integration.programs import ROTA, run
 from tests.integration.runners.local_apps import local_environ
 from tests.workspace_image import environ_for
@@ -18,17 +21,13 @@ import asyncio, json, sys
 import rota
 
 async def main(execution_id, *scripts):
-    # An older release cannot start on this schema, and an engine needs only the gateway.
     async with rota.App().workspace(execution_id=execution_id, keep_journal=True) as ws:
         for script in scripts:
             await ws.write("package.json", json.dumps({"scripts": {"build": script}}))
             await ws.exec("npm run build", check=True)
         return {entry.path: entry.bytes for entry in await ws.list() if entry.path.startswith("out/")}
 
-try:
-    print(json.dumps(asyncio.run(main(*sys.argv[1:]))))
-except rota.JournalCorrupt:
-    print('"refused"')
+print(json.dumps(asyncio.run(main(*sys.argv[1:]))))
 """
 BUILDS = (
     "mkdir out; head -c 5M /dev/zero >out/large; head -c 300K /dev/zero >out/packed",
@@ -38,41 +37,49 @@ BUILDS = (
 BUILT = {"out/large": 5 << 20, "out/packed": 300 << 10, "out/small": 1, "out/twin": 1}
 
 
-@pytest.fixture
-def open_workspace(tmp_path, migrated_dsn, environ_of, runner):
-    """Returns a function that runs one block on an engine of some release, and returns the files in `out`."""
-    with Deployment(tmp_path / "site", migrated_dsn) as deployment:
-        deployment.start_gateway(free_port())
-        credential = deployment.json("runner", "credential")["credential"]
-        environ = environ_for("podman") | environ_of(runner) | {"ROTA_RUNNER_CREDENTIAL": credential}
-        process = deployment.start("pool", "runner", "run", "--pool", **environ)
-
-        def block(release, execution_id, *scripts):
-            argv = [ROTA[0], "-c", ENGINE, execution_id, *scripts]
-            done = run(argv, folder=deployment.folder, environ=deployment.environ | environ_of(release))
-            assert done.status == 0, done.err
-            return json.loads(done.out)
-
-        yield block
-        process.signal(signal.SIGTERM)  # it removes its containers
-        process.status()
+@contextmanager
+def serving(site, runner):
+    """Runs a gateway of the site's release, and a runner."""
+    gateway = site.start_gateway(free_port())
+    credential = site.json("runner", "credential")["credential"]
+    environ = environ_for("podman") | environ_of(runner) | {"ROTA_RUNNER_CREDENTIAL": credential}
+    process = site.start("pool", "runner", "run", "--pool", **environ)
+    try:
+        yield
+    finally:
+        for program in (process, gateway):
+            program.signal(signal.SIGTERM)  # A runner then removes its containers.
+            program.status()
 
 
-@pytest.mark.parametrize("runner", ["0.3.0", CURRENT])
-def test_each_engine_restores_a_journal_whole_or_refuses_it(open_workspace):
-    assert open_workspace(CURRENT, "new", *BUILDS) == BUILT
-    assert open_workspace("0.2.0", "new") == open_workspace("0.3.0", "new") == "refused"
-    assert open_workspace(CURRENT, "new") == BUILT
-
-    assert open_workspace("0.3.0", "old", *BUILDS) == BUILT
-    assert open_workspace(CURRENT, "old") == open_workspace("0.3.0", "old") == BUILT
-    assert open_workspace(CURRENT, "old", "touch out/more") == open_workspace(CURRENT, "old") == BUILT | {"out/more": 0}
+def open_workspace(site, engine, execution_id, *scripts):
+    """Runs one block on an engine of some release, and returns the files in `out`."""
+    argv = [ROTA[0], "-c", ENGINE, execution_id, *scripts]
+    done = run(argv, folder=site.folder, environ=site.environ | environ_of(engine))
+    assert done.status == 0, done.err
+    return json.loads(done.out)
 
 
-@pytest.mark.parametrize("runner", ["0.2.0"])
-def test_a_runner_that_cannot_report_changes_runs_commands(open_workspace):
-    assert open_workspace(CURRENT, "new", *BUILDS) == BUILT
-    assert open_workspace(CURRENT, "new") == "refused"
+@each_release(since="0.3.0")
+def test_the_journal_of_a_release_is_restored_whole_and_continued(dsn, tmp_path, release):
+    with Deployment(tmp_path / "site", dsn) as site:
+        use_release(site, release)
+        site.json("migrate", "up")
+        with serving(site, release):
+            assert open_workspace(site, release, "old", *BUILDS) == BUILT
+        upgrade(site)
+        with serving(site, CURRENT):
+            assert open_workspace(site, CURRENT, "old") == BUILT
+            assert open_workspace(site, CURRENT, "old", "touch out/more") == BUILT | {"out/more": 0}
+            assert open_workspace(site, CURRENT, "old") == BUILT | {"out/more": 0}
+
+
+@pytest.mark.parametrize("runner", [LAST_RELEASE, CURRENT])
+def test_the_last_release_and_this_one_restore_each_others_journals(migrated_dsn, tmp_path, runner):
+    with Deployment(tmp_path / "site", migrated_dsn) as site, serving(site, runner):
+        for writer, reader in permutations([LAST_RELEASE, CURRENT]):
+            assert open_workspace(site, writer, writer, *BUILDS) == BUILT
+            assert open_workspace(site, reader, writer) == BUILT
 
 
 STUDIO = """
@@ -95,7 +102,9 @@ STUDIO = """
 """
 
 
-def test_a_worker_of_the_previous_release_continues_a_workspace(site, environ_of):
+def test_a_worker_of_the_last_release_continues_a_workspace(site_of):
+    site = site_of(CURRENT)
+
     def start(release):
         environ = local_environ(site.folder) | environ_for("bubblewrap") | environ_of(release)
         return site.worker(RELEASE=release, ROTA_POLL_S="0.2", **environ)
@@ -110,5 +119,5 @@ def test_a_worker_of_the_previous_release_continues_a_workspace(site, environ_of
     for job in (built, written):
         site.run(f"app.sync.signal({job!r}, 'approval')")
 
-    start("0.4.0")
-    assert site.outcomes() == [("done", ["0.4.0", True]), ("done", ["0.4.0", False])]
+    start(LAST_RELEASE)
+    assert site.outcomes() == [("done", [LAST_RELEASE, True]), ("done", [LAST_RELEASE, False])]

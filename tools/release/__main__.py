@@ -1,4 +1,4 @@
-"""Sets the version, regenerates the manual, records tests/compat/VERSION, and builds and tries the distributions.
+"""Sets the version, regenerates the manual, records the stored data and guide examples, and builds the distributions.
 
 It commits, tags, pushes and publishes nothing.
 """
@@ -16,7 +16,8 @@ These steps remain:
   1. Review the changes, and commit them: git add --all && git commit -m 'Release {version}'
   2. Run .ci/run and .ci/run soak on that commit. If you change the product, run this command again.
   3. Tag the commit: git tag v{version}
-  4. Before any further change, start the next version: see "Releases" in docs/HACKING.md."""
+  4. Before any further change, start the next version, which supports only the programs of {version} beside its own.
+     See "Releases" in docs/HACKING.md."""
 
 
 def release(version: str) -> None:

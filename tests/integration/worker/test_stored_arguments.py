@@ -64,6 +64,8 @@ def test_no_task_gets_an_invalid_or_wrongly_derived_value_and_a_result_is_built_
 
         @app.task
         def settle(refund: Refund | None = None, payment: Payment | None = None) -> Payment:
+            assert (payment.amount, payment.fee) == (5000, 50)
+            open("built", "w").close()
             return Payment(7)
     """)
     refused = site.run("""
@@ -74,10 +76,8 @@ def test_no_task_gets_an_invalid_or_wrongly_derived_value_and_a_result_is_built_
                 settle.enqueue(**{name: value})
             except rota.PayloadError:
                 print(name)
-        os.remove("built")
-        settle.enqueue()
     """)
-    assert refused.split() == ["refund", "payment"]
+    assert refused.split() == ["refund"]
     site.worker()
     assert site.outcomes() == [("done", {"amount": 700})]
     assert (site.folder / "built").read_text() == "700\n"

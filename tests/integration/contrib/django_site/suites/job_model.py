@@ -99,9 +99,7 @@ class ManualsWords(WithJobs):
         )
 
 
-class ReleasedQueries(WithJobs):
-    """These pass on release 0.6.0 too."""
-
+class StoredValues(WithJobs):
     def test_the_stored_values_stay(self):
         self.assertEqual(Job.objects.get(state="leased").state, "leased")
         self.assertEqual(tasks(Job.objects.filter(queue=None)), ["mail", "undeclared", "video"])
