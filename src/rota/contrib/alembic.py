@@ -24,13 +24,13 @@ _log = logging.getLogger("alembic.rota")
 
 
 def upgrade(to: int, *, schema: str | None = None) -> None:
-    """Applies Rota's pending migrations up to a number. Call it from a revision's `upgrade()`.
+    """Creates or upgrades Rota's schema to that of the installed release.
 
-    If the schema has held jobs, this commits Alembic's transaction first, and then works like `rota migrate up`.
+    Call it from a revision's `upgrade()`. If the schema has held jobs, this commits Alembic's transaction first, and
+    then works like `rota migrate up`.
 
     Args:
-        to: The last migration that the revision needs. An existing schema stops there if the number is at most 74.
-            Otherwise, and in a new database, the schema becomes that of the installed release.
+        to: The last migration that the revision needs. Existing grants are extended to the tables up to that migration.
         schema: The name of the schema. The default is the setting `schema`.
 
     Raises:
@@ -45,7 +45,7 @@ def upgrade(to: int, *, schema: str | None = None) -> None:
         )
     context = op.get_context()
     if context.as_sql:
-        for statement in migrate.statements(schema, last=to):
+        for statement in migrate.statements(schema, grants_to=to):
             context.impl.static_output(statement)
         return
     bind = op.get_bind()
@@ -67,7 +67,7 @@ def _leave_transaction(stack: contextlib.ExitStack) -> bool:
     return True
 
 
-def _upgrade_in_use(schema: str, last: int) -> None:
+def _upgrade_in_use(schema: str, to: int) -> None:
     bind = op.get_bind()
     driver: Any = bind.connection.driver_connection
     session: Session = BlockingSession(driver)
@@ -75,7 +75,7 @@ def _upgrade_in_use(schema: str, last: int) -> None:
         session = driver if bind.dialect.driver == "asyncpg" else _AsyncPsycopgSession(driver)
     options = Options(report=lambda line: _log.info("%s", visible(line)))
     steps = migrate.migrations(schema)
-    run = Upgrade(session, None, schema=schema, steps=steps, pooled=is_pooled(), options=options).run(last=last)
+    run = Upgrade(session, None, schema=schema, steps=steps, pooled=is_pooled(), options=options).run(grants_to=to)
     if bind.dialect.is_async:
         await_only(run)
     elif in_event_loop():

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from rota.errors import SettingsError
 from rota.io.postgres import migrate
-from rota.io.postgres.migration_sql import goal, inherit_grants
+from rota.io.postgres.migration_sql import inherit_grants
 from rota.settings import load
 
 HAS_HELD_JOBS: Final = """
@@ -15,14 +15,14 @@ HAS_HELD_JOBS: Final = """
 """A query with the schema's name to fill in. If it returns false or null, a migration blocks no job."""
 
 
-def pending_statements(schema: str, last: int, value_of: Callable[[str], Any]) -> list[str]:
+def pending_statements(schema: str, grants_to: int, value_of: Callable[[str], Any]) -> list[str]:
     """Returns only those of `migrate.statements` that a database needs. `value_of` runs a query on it."""
     if value_of(f"""SELECT to_regclass('"{schema}".migrations') IS NULL"""):
-        return migrate.statements(schema, last=last, is_new=True)
+        return migrate.statements(schema, grants_to=grants_to, is_new=True)
     applied = value_of(f'SELECT coalesce(max(number), 0) FROM "{schema}".migrations')  # noqa: S608
-    if applied >= goal(migrate.migrations(schema), last):
-        return [inherit_grants(schema, last)]
-    return migrate.statements(schema, first=applied + 1, last=last)
+    if applied >= migrate.migrations(schema)[-1].number:
+        return [inherit_grants(schema, grants_to)]
+    return migrate.statements(schema, first=applied + 1, grants_to=grants_to)
 
 
 def is_pooled() -> bool:

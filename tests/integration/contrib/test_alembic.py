@@ -11,15 +11,13 @@ from psycopg.conninfo import conninfo_to_dict
 
 from rota.errors import SchemaError
 from rota.io.postgres import migrate
-from tests.integration.io.test_upgrade_paths import COMPLETE, ENQUEUE, SCHEMA, expected, site  # noqa: F401
-from tests.old_schemas import archived_sql
+from tests.integration.io.test_upgrade_paths import SCHEMA, expected, site  # noqa: F401
 from tests.pages import ROOT, blocks_of
 
 # ruff: noqa: F811 - the imported fixtures
 
 REVISION, INCLUDE_NAME = (block.text for block in blocks_of(ROOT / "docs/operations/upgrades.md", heading="## Alembic"))
 LAST = migrate.migrations(SCHEMA)[-1].number
-APPLIED = f'SELECT max(number) FROM "{SCHEMA}".migrations'
 
 
 class Project:
@@ -36,8 +34,10 @@ class Project:
         self.add("old", None, 14)
         self.add("new", "old", LAST)
 
-    def add(self, name, previous, number):
-        text = REVISION.replace("to=NUMBER)", f"to={number!r})\n    op.execute('CREATE TABLE after_{name} ()')")
+    def add(self, name, previous, number, then=None):
+        then = then or f"CREATE TABLE after_{name} ()"
+        call = f"op.execute({then!r}.replace(':', r'\\:'))"
+        text = REVISION.replace("to=NUMBER)", f"to={number!r})\n    {call}")
         header = f"from alembic import op\nrevision, down_revision = {name!r}, {previous!r}\n"
         (self.folder / "versions" / f"{name}.py").write_text(header + text)
 
@@ -70,30 +70,24 @@ def test_an_empty_database_gets_the_whole_schema(tmp_path, site, expected, drive
 
 @pytest.mark.ci
 @pytest.mark.parametrize(("driver", "template"), DRIVERS)
-def test_a_revision_stops_at_its_number_and_the_next_upgrades_online(
-    tmp_path, site, expected, caplog, *, driver, template
-):
+def test_a_schema_with_jobs_is_upgraded_online(tmp_path, site, expected, caplog, *, driver, template):
     caplog.set_level("INFO", "alembic.rota")
-    project = Project(tmp_path, site, driver, template)
-    site.sql(f"BEGIN; {archived_sql(13, schema=SCHEMA)} COMMIT")
-    command.upgrade(project.config, "old")
-    assert site.sql(APPLIED) == "14"
-    site.sql(ENQUEUE + COMPLETE)
-    command.upgrade(project.config, "head")
+    site.install("0.1.0")
+    command.upgrade(Project(tmp_path, site, driver, template).config, "head")
     assert "building concurrently" in caplog.text
     assert site.dump() == expected
     assert site.sql("SELECT version_num, (SELECT count(*) FROM after_new) FROM alembic_version") == "new|0"
 
 
 async def test_a_program_can_upgrade_inside_its_event_loop(tmp_path, site, expected):
-    site.install(14)
+    site.install("0.1.0")
     command.upgrade(Project(tmp_path, site).config, "head")
     assert site.dump() == expected
 
 
 @pytest.mark.ci
 def test_an_upgrade_stays_in_a_transaction_that_is_not_alembics(tmp_path, site, expected):
-    site.install(14)
+    site.install("0.1.0")
     project = Project(tmp_path, site)
     project.edit_environment("connectable.connect()", "connectable.begin()")
     command.upgrade(project.config, "head")
@@ -109,7 +103,7 @@ def test_revisions_leave_a_newer_schema_alone(tmp_path, site, expected):
 
 @pytest.mark.ci
 def test_the_offline_script_upgrades(tmp_path, site, expected):
-    site.install(14)
+    site.install("0.1.0")
     project = Project(tmp_path, site, "psycopg2")
     command.upgrade(project.config, "head", sql=True)
     site.sql(project.config.output_buffer.getvalue())

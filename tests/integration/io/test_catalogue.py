@@ -15,7 +15,7 @@ from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import serving
 from tests.integration.monitor.test_statistics import add
 from tests.integration.project.roles import current_grants
-from tests.old_schemas import archived_sql
+from tests.old_schemas import released_sql
 from tests.pages import ROOT
 
 PUBLISH = "CREATE PUBLICATION everything FOR ALL TABLES"
@@ -59,13 +59,13 @@ def test_the_rule_finds_the_usual_mistakes(migrated_dsn, psql):
 
 @pytest.mark.ci
 @pytest.mark.matrix
-@pytest.mark.parametrize("installed", [0, 14, 26], ids=["empty", "0.1.0", "0.2.0"])
+@pytest.mark.parametrize("installed", [None, "0.1.0", "0.2.0"])
 async def test_a_published_database_is_migrated_and_pruned(any_dsn, installed):
     database = Database(Target(any_dsn), size=1)
     with psycopg.connect(any_dsn, autocommit=True) as conn:
         conn.execute(PUBLISH)
         if installed:
-            conn.execute(archived_sql(installed))
+            conn.execute(released_sql(installed))
             add(conn)
         await migrate.up(database.target)
         add(conn)

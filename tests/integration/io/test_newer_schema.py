@@ -9,9 +9,8 @@ import pytest
 import rota
 from rota.errors import SchemaError
 from rota.io.net.loopback import free_port
-from rota.io.postgres import migrate
-from rota.io.postgres.database import Target, fill_in
-from rota.io.postgres.fragments import expand
+from rota.io.postgres import migrate, migration_sql
+from rota.io.postgres.database import Target, statement
 from tests.compat.deployment import Deployment
 from tests.integration.contrib import django_project
 from tests.integration.health.services import READY, get, service
@@ -36,18 +35,17 @@ ADD_COLUMNS = """
     END $$"""
 
 
-async def apply_next(dsn, header, text="SELECT 1", *, ahead=1):
+async def apply_next(dsn, oldest_program, text="SELECT 1"):
     """Applies an invented migration, as a later release would."""
-    steps = [*migrate.migrations("rota"), migrate.Migration(LAST + ahead, "invented", f"{header}\n{text}")]
+    steps = [*migrate.migrations("rota"), migrate.Migration(LAST + 1, "invented", text)]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(migrate, "migrations", lambda _schema: steps)
+        patch.setattr(migration_sql, "PREVIOUS_PROGRAM", oldest_program)
         assert await migrate.up(Target(dsn)) == steps[-1:]
 
 
-@pytest.mark.parametrize("header", ["", f"-- oldest program: {LAST + 1}"], ids=["no record", "a later program"])
-async def test_a_migration_that_needs_a_later_program_is_refused_whatever_follows_it(migrated_dsn, header):
-    await apply_next(migrated_dsn, header)
-    await apply_next(migrated_dsn, f"-- oldest program: {LAST}", ahead=2)
+async def test_a_migration_that_needs_a_later_program_is_refused(migrated_dsn):
+    await apply_next(migrated_dsn, LAST + 1)
     message = rf"it has {LAST + 1:04}_invented .* with migration {LAST + 1:04}\. .* last migration is {LAST:04}\."
     for operation in (migrate.up, migrate.status, migrate.require_current):
         with pytest.raises(SchemaError, match=message):
@@ -66,7 +64,7 @@ async def test_a_worker_runs_through_a_migration_that_adds_columns_and_everythin
         site.environ["ROTA_EXEC_ADDRESSES"] = f"127.0.0.1:{free_port()}"
         worker = site.start("first", "worker", "shop:app")
         complete_a_job(1)
-        await apply_next(migrated_dsn, f"-- oldest program: {LAST}", ADD_COLUMNS)
+        await apply_next(migrated_dsn, LAST, ADD_COLUMNS)
         complete_a_job(2)
         worker.signal(signal.SIGTERM)
         assert worker.status() == 0
@@ -85,7 +83,7 @@ async def test_a_worker_runs_through_a_migration_that_adds_columns_and_everythin
 
 @pytest.mark.soak
 async def test_a_console_serves_on_a_newer_schema(migrated_dsn, tmp_path):
-    await apply_next(migrated_dsn, f"-- oldest program: {LAST}", ADD_COLUMNS)
+    await apply_next(migrated_dsn, LAST, ADD_COLUMNS)
     with service(tmp_path, "console", "--port", "0", ROTA_DSN=migrated_dsn) as console:
         console.becomes(READY)
         assert get(console.own_port(), "/login")[0] == 200
@@ -94,7 +92,7 @@ async def test_a_console_serves_on_a_newer_schema(migrated_dsn, tmp_path):
 @pytest.mark.soak
 async def test_django_migrates_and_passes_its_checks_on_a_newer_schema(migrated_dsn):
     pytest.importorskip("django")
-    await apply_next(migrated_dsn, f"-- oldest program: {LAST}", ADD_COLUMNS)
+    await apply_next(migrated_dsn, LAST, ADD_COLUMNS)
     django_project.run(migrated_dsn, "manage.py", "migrate", "--no-color")
     assert "no issues" in django_project.run(migrated_dsn, "manage.py", "check", "--database", "default")
 
@@ -106,7 +104,8 @@ async def test_no_statement_changes_its_result_when_columns_are_added(migrated_d
     async def results():
         found = {}
         for path in SOURCE.glob("**/io/sql/**/*.sql"):
-            prepared = await conn.prepare(fill_in(expand(path.read_text()), schema="rota"))
+            package = ".".join(path.parent.relative_to(SOURCE.parent).parts)
+            prepared = await conn.prepare(statement(package, path.stem, "rota"))
             found[str(path.relative_to(SOURCE))] = prepared.get_attributes()
         return found
 
@@ -122,6 +121,6 @@ async def test_no_statement_changes_its_result_when_columns_are_added(migrated_d
 
 @pytest.mark.parametrize("command", ["gateway", "console"])
 async def test_a_server_names_the_migration_that_does_not_support_it(migrated_dsn, tmp_path, command):
-    await apply_next(migrated_dsn, "")
+    await apply_next(migrated_dsn, LAST + 1)
     with Deployment(tmp_path / "shop", migrated_dsn) as site:
         site.start(command, command, "--port", str(free_port())).says(f"it has {LAST + 1:04}_invented")

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import sys
+from dataclasses import replace
 from urllib.parse import parse_qs, urlsplit
 
 import asyncpg
@@ -15,11 +16,11 @@ from rota.io.postgres.upgrade import Options
 from tests.integration.contrib.django_project import SITE, environment
 from tests.integration.io.test_migrate import content
 from tests.integration.programs import ROTA, WAIT_S, run_rota, running
-from tests.old_schemas import install_archived
+from tests.old_schemas import install_release, last_migration
 from tests.poolers import pgbouncer
 from tests.postgres_servers import run_psql
 
-RELEASED = 14
+RELEASED = last_migration("0.1.0")
 LAST = migrate.migrations("rota")[-1].number
 ENQUEUE = "SELECT id FROM rota.enqueue('work')"
 COMPLETE = """
@@ -45,9 +46,9 @@ async def work(dsn):
         await conn.execute(COMPLETE.format(await conn.fetchval(ENQUEUE)))
 
 
-async def install(dsn, last=RELEASED):
+async def install(dsn, version="0.1.0"):
     """Creates an older schema whose job tables have been used."""
-    install_archived(dsn, last)
+    install_release(dsn, version)
     await work(dsn)
 
 
@@ -77,9 +78,9 @@ def impatient(monkeypatch):
 @pytest.mark.parametrize(
     ("installed", "statement", "step"),
     [
-        (RELEASED, ENQUEUE, "index open_jobs_webhook"),
-        (21, ENQUEUE, "0022_timeouts"),
-        (RELEASED, "LOCK rota.tries, rota.open_jobs, rota.ended_jobs IN ACCESS SHARE MODE", "0016_failures"),
+        ("0.1.0", ENQUEUE, "index open_jobs_webhook"),
+        ("0.6.0", ENQUEUE, "0092_reruns"),
+        ("0.1.0", "LOCK rota.tries, rota.open_jobs, rota.ended_jobs IN ACCESS SHARE MODE", "0016_failures"),
     ],
     ids=["an enqueue and an index", "an enqueue and a column", "the locks of pg_dump"],
 )
@@ -93,24 +94,23 @@ async def test_the_queue_works_while_a_long_transaction_holds_up_the_upgrade(dsn
         for _ in range(3):
             await work(dsn)
         assert not upgrading.done()
-    assert [step.number for step in upgrading.result()] == list(range(installed + 1, LAST + 1))
+    assert [step.number for step in upgrading.result()] == list(range(last_migration(installed) + 1, LAST + 1))
 
 
 @pytest.mark.soak
 async def test_the_command_gives_up_in_time_and_keeps_the_earlier_migrations(dsn, tmp_path):
-    await install(dsn, 20)
+    await install(dsn, "0.4.0")
     async with connected(dsn) as holder, holder.transaction():
         await holder.execute(ENQUEUE)
         done = run_rota(["migrate", "up", "--timeout", "0.5"], folder=tmp_path, environ={"ROTA_DSN": dsn})
     assert done.status == 1
-    assert "gave up on 002" in done.err and "after waiting 0.5 s for" in done.err and "--timeout" in done.err
-    assert done.out == "applied 0021_credits\n"
-    assert (await migrate.status(Target(dsn)))[0][-1].number == 21
+    assert "gave up on 0077" in done.err and "after waiting 0.5 s for" in done.err and "--timeout" in done.err
+    assert done.out == "applied 0075_schema_source\napplied 0076_previous_release\n"
+    assert (await migrate.status(Target(dsn)))[0][-1].number == 76
 
 
 @pytest.mark.ci
-async def test_an_interrupted_build_is_repaired_and_the_schema_equals_a_new_one(dsn, migrated_dsn, monkeypatch):
-    monkeypatch.setattr(upgrade, "OLD_CALLS_S", WAIT_S)
+async def test_an_interrupted_build_is_repaired_and_the_schema_equals_a_new_one(dsn, migrated_dsn):
     await install(dsn)
     async with connected(dsn) as holder:
         async with holder.transaction():
@@ -118,7 +118,7 @@ async def test_an_interrupted_build_is_repaired_and_the_schema_equals_a_new_one(
             with pytest.raises(DatabaseError, match=rf"on index ended_jobs_kind .* process {holder.get_server_pid()} "):
                 await migrate.up(Target(dsn), Options(timeout_s=0.3))
         assert await holder.fetchval(INVALID) == 1
-        assert (await migrate.status(Target(dsn)))[0][-1].number == RELEASED
+        assert (await migrate.status(Target(dsn)))[0][-1].number == 16
         await migrate.up(Target(dsn))
         assert await holder.fetchval(INVALID) == 0
     assert await content(Target(dsn)) == await content(Target(migrated_dsn))
@@ -150,43 +150,45 @@ async def test_a_pooler_with_one_connection_is_enough_and_keeps_its_settings(dsn
     await migrate.require_current(Target(dsn))
 
 
-@pytest.mark.soak
-async def test_an_enqueue_that_waits_for_the_locks_of_a_migration_succeeds(dsn, monkeypatch):
-    """Migration 22 replaces the function that the enqueue is running."""
-    await install(dsn, 21)
-    steps = migrate.migrations("rota")
-    gate = "SET LOCAL lock_timeout = 0; SELECT pg_advisory_xact_lock(7);"
-    steps[21] = migrate.Migration(22, "timeouts", f"{steps[21].text}\n{gate}")
-    monkeypatch.setattr(migrate, "migrations", lambda _schema: steps)
+@pytest.mark.ci
+async def test_an_enqueue_that_waits_for_the_last_migration_fails_or_stores_a_whole_job(dsn, monkeypatch):
+    """That migration drops the function that the enqueue is running."""
+    await install(dsn)
+    *steps, last = migrate.migrations("rota")
+    gate = "LOCK rota.open_jobs; SET LOCAL lock_timeout = 0; SELECT pg_advisory_xact_lock(7);"
+    monkeypatch.setattr(migrate, "migrations", lambda _schema: [*steps, replace(last, text=f"{last.text}\n{gate}")])
     waiting = "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database WHERE datname = current_database()"
-    async with connected(dsn) as conn, connected(dsn) as producer, asyncio.TaskGroup() as tasks:
-        await producer.execute(f"BEGIN; {ENQUEUE}; ROLLBACK")
-        await conn.execute("SELECT pg_advisory_lock(7)")
-        tasks.create_task(migrate.up(Target(dsn)))
-        await until(lambda: conn.fetchval(f"{waiting} AND NOT granted AND locktype = 'advisory'"))
-        enqueued = tasks.create_task(producer.fetchval(ENQUEUE))
-        await until(lambda: conn.fetchval(f"{waiting} AND NOT granted AND pid = {producer.get_server_pid()}"))
-        await conn.execute("SELECT pg_advisory_unlock(7)")
-    assert enqueued.result() is not None
+    async with connected(dsn) as conn, connected(dsn) as producer:
+        async with asyncio.TaskGroup() as tasks:
+            await conn.execute("SELECT pg_advisory_lock(7)")
+            tasks.create_task(migrate.up(Target(dsn)))
+            await until(lambda: conn.fetchval(f"{waiting} AND NOT granted AND locktype = 'advisory'"))
+            enqueued = asyncio.gather(producer.fetchval(ENQUEUE), return_exceptions=True)
+            await until(lambda: conn.fetchval(f"{waiting} AND NOT granted AND pid = {producer.get_server_pid()}"))
+            await conn.execute("SELECT pg_advisory_unlock(7)")
+        (outcome,) = await enqueued
+        stored = await conn.fetch("SELECT id, kind, payload FROM rota.jobs WHERE state = 'queued'")
+        assert stored == ([] if isinstance(outcome, asyncpg.PostgresError) else [(outcome, "work", "{}")])
+        assert await producer.fetchval(ENQUEUE) is not None
 
 
 async def test_django_lets_the_queue_work_while_it_waits(dsn, tmp_path):
     pytest.importorskip("django")
     await install(dsn)
-    argv = [sys.executable, str(SITE / "manage.py"), "migrate", "rota", "0016"]
+    argv = [sys.executable, str(SITE / "manage.py"), "migrate", "rota"]
     variables = {name: environment(dsn)[name] for name in ("SHOP_DATABASE", "DJANGO_SETTINGS_MODULE")}
     async with connected(dsn) as writer, connected(dsn) as reader:
         await writer.execute(f"BEGIN; {ENQUEUE}")
         await reader.execute("BEGIN; LOCK rota.tries IN ACCESS SHARE MODE")
         with running(argv, folder=tmp_path, environ=variables | {"PYTHONWARNINGS": ""}) as django:
-            django.says("index open_jobs_webhook: building concurrently")
-            await work(dsn)
-            await writer.execute("COMMIT")
             django.says(f"0016_failures: waiting for process {reader.get_server_pid()} ")
             await work(dsn)
             await reader.execute("COMMIT")
+            django.says("index open_jobs_webhook: building concurrently")
+            await work(dsn)
+            await writer.execute("COMMIT")
             assert django.status() == 0, django.err
-    assert (await migrate.status(Target(dsn)))[0][-1].number == 16
+    assert (await migrate.status(Target(dsn)))[0][-1].number == LAST
 
 
 @pytest.mark.ci

@@ -9,15 +9,15 @@ from alembic import command
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
 from rota.io.postgres.grants import Use
+from rota.version import PREVIOUS_PROGRAM, PREVIOUS_RELEASE
 from tests.integration.contrib.test_alembic import Project
 from tests.integration.io.test_upgrade_paths import Site
 from tests.integration.project.reader import Reader, open_reader
 from tests.integration.project.roles import current_grants, drop_roles, released_grants
 from tests.integration.project.test_grants import PROGRAM
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
-from tests.old_schemas import archived_sql
+from tests.old_schemas import VERSIONS, last_migration, released_sql
 
-SCHEMAS = {"0.1.0": 14, "0.2.0": 26, "0.3.0": 50, "0.4.0": 74}
 PRIVATE_FUNCTIONS = "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;"
 # What each role may do, however it got the privilege.
 PRIVILEGES = """
@@ -49,7 +49,7 @@ def conn(dsn):
 
 
 def upgrade(to=None, **options):
-    return "\n".join(migrate.statements("rota", last=to, **options))
+    return "\n".join(migrate.statements("rota", grants_to=to, **options))
 
 
 def privileges_after(conn, *history):
@@ -75,11 +75,11 @@ def as_role(dsn, role):
 @pytest.mark.matrix
 @pytest.mark.parametrize(
     ("version", "setup"),
-    [*((version, "") for version in SCHEMAS), ("0.3.0", PRIVATE_FUNCTIONS), ("0.4.0", PRIVATE_FUNCTIONS)],
+    [(version, setup) for version in VERSIONS for setup in ("", PRIVATE_FUNCTIONS)],
 )
 def test_old_grants_give_a_new_database_the_privileges_of_an_upgraded_one(conn, version, setup):
-    grants, number = released_grants(version, "past"), SCHEMAS[version]
-    upgraded = privileges_after(conn, setup, archived_sql(number), grants, upgrade())
+    grants, number = released_grants(version, "past"), last_migration(version)
+    upgraded = privileges_after(conn, setup, released_sql(version), grants, upgrade())
     assert "past_worker INSERT queue_pauses" in upgraded
     assert privileges_after(conn, setup, upgrade(number), grants, upgrade()) == upgraded
     replayed = privileges_after(conn, setup, upgrade(), grants, start("worker"))
@@ -92,7 +92,7 @@ def test_old_grants_give_a_new_database_the_privileges_of_an_upgraded_one(conn, 
     ("version", "setup"),
     [
         ("0.3.0", "REVOKE ALL ON ALL ROUTINES IN SCHEMA rota FROM PUBLIC;"),
-        *((version, "") for version in (*SCHEMAS, "0.5.0")),
+        *((version, "") for version in VERSIONS),
     ],
 )
 def test_jobs_run_with_the_grants_of_an_earlier_manual(conn, dsn, tmp_path, psql, *, version, setup):
@@ -123,7 +123,7 @@ def test_a_revision_between_two_old_ones_can_use_the_installed_release(conn, dsn
 
 @pytest.mark.ci
 @pytest.mark.matrix
-@pytest.mark.parametrize("version", SCHEMAS)
+@pytest.mark.parametrize("version", VERSIONS)
 async def test_a_gateway_runs_jobs_with_the_grants_of_an_earlier_manual(conn, dsn, version):
     conn.execute(upgrade(is_new=True) + released_grants(version, "past"))
     async with gateway(as_role(dsn, "gateway")) as replica, Engine(replica) as engine:
@@ -168,6 +168,6 @@ def test_a_privilege_that_is_revoked_before_the_first_start_stays_revoked(conn):
 
 @pytest.mark.ci
 def test_the_command_grants_all_that_the_last_release_did(conn):
-    conn.execute(PRIVATE_FUNCTIONS + upgrade(80, is_new=True))
-    upgraded = privileges_after(conn, released_grants("0.5.0", "past"), upgrade())
+    conn.execute(PRIVATE_FUNCTIONS + upgrade(PREVIOUS_PROGRAM, is_new=True))
+    upgraded = privileges_after(conn, released_grants(PREVIOUS_RELEASE, "past"), upgrade())
     assert privileges_after(conn, current_grants("past")) == upgraded

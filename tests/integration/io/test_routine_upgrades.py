@@ -1,4 +1,4 @@
-"""An upgrade installs changed routines with its last migration, and refuses to leave a live worker behind."""
+"""An upgrade installs changed routines with its last migration, drops the retired ones, and keeps the user's."""
 
 import asyncio
 from dataclasses import replace
@@ -7,10 +7,10 @@ import psycopg
 import pytest
 
 from rota.errors import SchemaError
-from rota.io.postgres import migrate, schema_source
+from rota.io.postgres import migrate, migration_sql, schema_source
 from rota.io.postgres.database import Target
 from rota.io.postgres.upgrade import Options
-from tests.old_schemas import install_archived
+from tests.old_schemas import install_release
 
 STEPS = migrate.migrations("rota")
 # Replacing an object writes a new version of its row.
@@ -23,10 +23,22 @@ CHANGES = {
     "check_signal": ("EXECUTE FUNCTION", "EXECUTE PROCEDURE"),
     "runner_credits": ("SELECT", "SELECT ALL"),
 }
-REGISTER = """
-    INSERT INTO rota.servers (holder, host, pid, version, role, settings_digest, kinds, running, passes, draining,
-                              started_at, seen_at)
-    VALUES ('web-1:7:aa', 'web-1', 7, '0.3.0', 'default', '', '{}', '{}', '{}', false, now(), now())"""
+# Two of the functions have the name of a current or a retired one.
+OWN_ROUTINES = """
+    CREATE TABLE rota.orders (id integer);
+    CREATE FUNCTION rota.enqueue(o rota.orders) RETURNS uuid RETURN gen_random_uuid();
+    CREATE FUNCTION rota.put_back(item integer) RETURNS integer RETURN item;
+    CREATE FUNCTION rota.note_job() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$
+        BEGIN INSERT INTO rota.orders VALUES (1); RETURN NULL; END $$;
+    CREATE TRIGGER note_job AFTER INSERT ON rota.open_jobs EXECUTE FUNCTION rota.note_job();
+    CREATE VIEW rota.backlog AS SELECT kind FROM rota.jobs"""
+USE_OWN_ROUTINES = """
+    SELECT rota.put_back(7), rota.enqueue(o) IS NOT NULL, kind,
+           has_function_privilege('public', 'rota.note_job()', 'EXECUTE')
+    FROM rota.orders AS o, rota.backlog"""
+ACCESS_TO_ENQUEUE = """
+    SELECT proowner::regrole::text, proacl::text FROM pg_proc
+    WHERE pronamespace = 'rota'::regnamespace AND proname = 'enqueue'"""
 
 
 def become_the_next_release(patch):
@@ -34,8 +46,9 @@ def become_the_next_release(patch):
         replace(each, text=each.text.replace(*CHANGES[each.name], 1)) if each.name in CHANGES else each
         for each in schema_source._read()
     ]
-    added = [migrate.Migration(len(STEPS) + n, f"next{n}", f"-- oldest program: {len(STEPS)}") for n in (1, 2)]
+    added = [migrate.Migration(len(STEPS) + n, f"next{n}", "") for n in (1, 2)]
     patch.setattr(schema_source, "_read", lambda: edited)
+    patch.setattr(migration_sql, "PREVIOUS_PROGRAM", len(STEPS))
     patch.setattr(migrate, "migrations", lambda _schema: STEPS + added)
 
 
@@ -68,16 +81,46 @@ def test_an_older_script_leaves_a_schema_that_a_later_release_has_created(dsn, m
         assert conn.execute("SELECT rota.may_notify()").fetchone() == (False,)
 
 
+@pytest.mark.parametrize("version", ["0.1.0", pytest.param("0.4.0", marks=pytest.mark.ci)])
+async def test_the_users_own_routines_survive(dsn, psql, version):
+    install_release(dsn, version)
+    psql(dsn, OWN_ROUTINES)
+    await migrate.up(Target(dsn))
+    psql(dsn, "SELECT rota.enqueue('work', '{}')")
+    assert psql(dsn, USE_OWN_ROUTINES) == "7|t|work|t"
+
+
+async def test_a_function_with_a_new_signature_keeps_its_owner_and_grants(dsn, psql):
+    install_release(dsn, "0.1.0")
+    psql(
+        dsn,
+        """
+        ALTER FUNCTION rota.enqueue OWNER TO pg_signal_backend;
+        REVOKE EXECUTE ON FUNCTION rota.enqueue FROM PUBLIC;
+        GRANT EXECUTE ON FUNCTION rota.enqueue TO pg_monitor WITH GRANT OPTION;
+        ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO pg_read_all_data""",
+    )
+    before = psql(dsn, ACCESS_TO_ENQUEUE)
+    await migrate.up(Target(dsn))
+    assert psql(dsn, ACCESS_TO_ENQUEUE) == before
+
+
 @pytest.mark.ci
-async def test_a_live_worker_of_two_releases_ago_is_named_and_nothing_changes(dsn):
-    install_archived(dsn, 50)
-    named = r"too old .*: web-1:7:aa \(Rota 0\.3\.0\)\. Stop them"
-    with psycopg.connect(dsn, autocommit=True) as conn:
-        conn.execute(REGISTER)
-        with pytest.raises(SchemaError, match=named):
-            await migrate.up(Target(dsn))
-        with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match=named), conn.transaction():
-            conn.execute("\n".join(migrate.statements("rota")))
-        assert conn.execute("SELECT max(number) FROM rota.migrations").fetchone() == (50,)
-        conn.execute("UPDATE rota.servers SET seen_at = now() - interval '61 seconds'")
-    assert await migrate.up(Target(dsn)) == STEPS[50:]
+async def test_an_upgrade_undoes_no_revoke(dsn, psql):
+    install_release(dsn, "0.2.0")
+    psql(dsn, "REVOKE ALL ON rota.rollup_watermark FROM PUBLIC; REVOKE ALL ON ALL ROUTINES IN SCHEMA rota FROM PUBLIC")
+    await migrate.up(Target(dsn))
+    public = """
+        SELECT has_sequence_privilege('public', 'rota.rollup_watermark', 'SELECT'),
+               has_function_privilege('public', 'rota.has_dependency_changes'::regproc, 'EXECUTE')"""
+    assert psql(dsn, public) == "f|f"
+
+
+@pytest.mark.ci
+async def test_a_view_that_uses_a_retired_function_is_named_and_kept(dsn, psql):
+    install_release(dsn, "0.4.0")
+    psql(dsn, "CREATE VIEW admitted AS SELECT rota.admit_jobs(now()) IS NULL AS is_null")
+    with pytest.raises(SchemaError, match=r"your own objects use: view admitted depends on function .*admit_jobs"):
+        await migrate.up(Target(dsn))
+    psql(dsn, "DROP VIEW admitted")
+    assert await migrate.up(Target(dsn)) == STEPS[-1:]

@@ -1,32 +1,72 @@
-"""Workers of 0.3.0 and earlier get no jobs, and the upgrade removes what served them without disturbing 0.4.0."""
-
-import asyncio
+"""Only the previous release runs beside this one. An older worker stops an upgrade, and gets no jobs after one."""
 
 import asyncpg
+import psycopg
 import pytest
+from alembic import command
 
+from rota.errors import DatabaseError, SchemaError
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
+from rota.io.postgres.upgrade import Options
+from rota.version import PREVIOUS_PROGRAM, PREVIOUS_RELEASE
 from tests.claims import AS_WORKER
-from tests.old_schemas import install_archived
+from tests.integration.contrib.test_alembic import Project
+from tests.integration.io.test_upgrade_paths import SCHEMA, site  # noqa: F401
+from tests.old_schemas import VERSIONS, install_release
 
-PREVIOUS = 74
+# ruff: noqa: F811 - the imported fixture
+
+LAST = migrate.migrations("rota")[-1].number
+TOO_OLD = VERSIONS[VERSIONS.index(PREVIOUS_RELEASE) - 1]
 CLAIM = "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1 WHERE state = 'queued'"
+REGISTER = f"""
+    INSERT INTO "{SCHEMA}".servers (holder, host, pid, version, role, settings_digest, kinds, running, passes, draining,
+                                    started_at, seen_at)
+    VALUES ('web-1:7:aa', 'web-1', 7, %s, 'default', '', '{{}}', '{{}}', '{{}}', false, now(), now())"""
 
 
-@pytest.fixture
-async def connect(dsn):
-    """Opens connections to a database with the schema of the previous release."""
-    install_archived(dsn, PREVIOUS)
-    opened = []
+@pytest.mark.parametrize("version", [pytest.param(VERSIONS[0], marks=pytest.mark.ci), TOO_OLD])
+async def test_a_live_worker_of_an_older_release_is_named_and_nothing_changes(site, version, tmp_path, monkeypatch):
+    monkeypatch.setenv("ROTA_SCHEMA", SCHEMA)
+    site.install(version)
+    named = rf"too old .* needs {PREVIOUS_RELEASE} or later: web-1:7:aa \(Rota {version}\)\. Stop them"
+    with psycopg.connect(site.dsn, autocommit=True) as conn:
+        conn.execute(REGISTER, [version])
+        before = site.dump(), await migrate.status(site.target)
+        with pytest.raises(SchemaError, match=named):
+            await migrate.up(site.target)
+        with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match=named), conn.transaction():
+            conn.execute("\n".join(migrate.statements(SCHEMA)))
+        with pytest.raises(SchemaError, match=named):
+            command.upgrade(Project(tmp_path, site).config, "head")
+        with pytest.raises(AssertionError, match=f"CommandError: These workers are {named}"):
+            site.django()
+        assert (site.dump(), await migrate.status(site.target)) == before
+        conn.execute(f"""UPDATE "{SCHEMA}".servers SET seen_at = now() - interval '61 seconds'""")
+    assert (await migrate.up(site.target))[-1].number == LAST
 
-    async def connection():
-        opened.append(await asyncpg.connect(dsn))
-        return opened[-1]
 
-    yield connection
-    for conn in opened:
-        conn.terminate()
+@pytest.mark.ci
+async def test_a_live_worker_of_the_previous_release_is_no_obstacle(site):
+    site.install(PREVIOUS_RELEASE)
+    with psycopg.connect(site.dsn) as conn:
+        conn.execute(REGISTER, [PREVIOUS_RELEASE])
+    assert await migrate.up(site.target) == migrate.migrations(SCHEMA)[PREVIOUS_PROGRAM:]
+
+
+@pytest.mark.ci
+async def test_no_earlier_program_may_start_on_a_schema_that_lacks_its_routines(dsn, psql):
+    def interrupt(_steps):
+        raise DatabaseError("interrupted")
+
+    oldest = "SELECT max(oldest_program) FROM rota.migrations"
+    install_release(dsn, "0.1.0")
+    with pytest.raises(DatabaseError, match="interrupted"):
+        await migrate.up(Target(dsn), Options(applied=interrupt))
+    assert psql(dsn, oldest) == str(LAST)
+    await migrate.up(Target(dsn))
+    assert psql(dsn, oldest) == str(PREVIOUS_PROGRAM)
 
 
 def test_only_a_gateway_may_claim_without_stating_its_program(migrated_dsn, psql):
@@ -38,8 +78,9 @@ def test_only_a_gateway_may_claim_without_stating_its_program(migrated_dsn, psql
 
 
 @pytest.mark.ci
-async def test_jobs_that_were_set_aside_for_an_older_worker_return_to_their_places(dsn, connect):
-    conn = await connect()
+async def test_jobs_that_were_set_aside_for_an_older_worker_return_to_their_places(dsn):
+    install_release(dsn, "0.4.0")
+    conn = await asyncpg.connect(dsn)
     await conn.execute("""
         SELECT rota.enqueue_with('work', queue => 'q', run_after => now() - n * interval '1 hour')
         FROM generate_series(1, 3) AS n;
@@ -53,27 +94,6 @@ async def test_jobs_that_were_set_aside_for_an_older_worker_return_to_their_plac
     await conn.execute(f"{CLAIM} AND queue = 'q'")
     assert await conn.fetch("SELECT count(set_aside_for), count(set_aside_due) FROM rota.open_jobs") == [(3, 503)]
 
-    await asyncio.wait_for(migrate.up(Target(dsn)), 60)
+    await migrate.up(Target(dsn))
     assert (await conn.fetch(jobs), await conn.fetch(holds)) == before
-
-
-@pytest.mark.ci
-async def test_calls_that_began_before_the_upgrade_end_after_it(dsn, connect):
-    conn = await connect()
-    await conn.execute("""
-        SELECT rota.enqueue_with('work', limit_key => 'k', key_concurrency => 1), rota.enqueue('work');
-        INSERT INTO rota.pauses VALUES ('tenant', 'acme', NULL, 'test', now(), NULL, ARRAY[gen_random_uuid()])""")
-    expected = {
-        "SELECT created FROM rota.enqueue('later', dedupe_key => 'k', dedupe_scope => 'merge', delay_s => 600)": True,
-        "SELECT rota.demand()": 1,
-        "SELECT count(*) FROM rota.unmet_needs('{}')": 0,
-        "SELECT cardinality(rota.stalled_labels('work', NULL, now()))": 1,
-    }
-    await conn.execute("BEGIN; LOCK TABLE rota.open_jobs, rota.servers")
-    calls = [asyncio.create_task((await connect()).fetchval(query)) for query in expected]
-    waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))"
-    async with asyncio.timeout(60):
-        while await conn.fetchval(waiting) < len(calls):
-            await asyncio.sleep(0.02)
-        await conn.execute(migrate.script("rota"))  # It commits.
-        assert await asyncio.gather(*calls) == list(expected.values())
+    await conn.close()

@@ -1,5 +1,6 @@
 """Every way to install or upgrade ends in the same schema, also for an ordinary role with a single connection."""
 
+import re
 import subprocess
 import sys
 from uuid import uuid4
@@ -9,24 +10,29 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from rota.errors import DatabaseError
-from rota.io.postgres import migrate, upgrade
+from rota.io.postgres import migrate
 from rota.io.postgres.database import Target
 from rota.io.postgres.upgrade import Options
-from tests.compat.deployment import source_of
 from tests.integration.contrib import django_project
-from tests.integration.programs import WAIT_S, run_rota
-from tests.old_schemas import archived_sql
+from tests.integration.programs import WAIT_S
+from tests.old_schemas import VERSIONS, last_migration, released_sql
 from tests.postgres_servers import run_psql
 
 pytestmark = pytest.mark.ci
 
 SCHEMA = "order"  # a reserved word, so that a missing pair of quotes shows
 ENQUEUE = f"""SELECT "{SCHEMA}".enqueue('work');"""
+ENQUEUE_WITH_OPTIONS = f"""
+    SELECT "{SCHEMA}".enqueue('mail', '{{"to": "ada"}}', priority => 3, tenant => 'acme', max_tries => 2,
+                              dedupe_key => gen_random_uuid()::text, dedupe_scope => 'open')"""
+# Counts those jobs that are equal in all columns, except for their IDs and times.
+ALIKE = f"""
+    SELECT count(*) FROM "{SCHEMA}".open_jobs AS j WHERE kind = 'mail'
+    GROUP BY to_jsonb(j) - '{{id, dedupe_key, created_at, run_after, key_xact}}'::text[]"""
 COMPLETE = f"""
     INSERT INTO "{SCHEMA}".ended_jobs (id, kind, payload, state, run_after, created_at, finished_at, lease_epoch,
                                        priority, tries, place)
     VALUES (gen_random_uuid(), 'work', '1', 'failed', now(), now(), now(), 1, 0, 1, 'worker');"""
-REPLACED = "SELECT count(*) FROM pg_proc WHERE proname LIKE 'previous%'"
 
 # The project's later migrations use the same connection, which must be as it was.
 DJANGO = """
@@ -49,18 +55,18 @@ def migrate():
 class Site:
     """An empty database whose owner is no superuser."""
 
-    def __init__(self, server, admin, role):
+    def __init__(self, server, admin, role, schema=SCHEMA):
         self.server, self.admin, self.role = server, admin, role
         self.dsn = make_conninfo(admin, user=role)
-        self.target = Target(self.dsn, schema=SCHEMA)
+        self.target = Target(self.dsn, schema=schema)
 
     def sql(self, script):
         """Runs SQL as the owner, without using one of its connections."""
         return run_psql(self.server.binaries, self.admin, script=f"SET ROLE {self.role}; {script}")
 
-    def install(self, last):
-        """Creates an older schema that holds jobs."""
-        self.sql(f"BEGIN; {archived_sql(last, schema=SCHEMA)} {ENQUEUE} {COMPLETE} COMMIT")
+    def install(self, version):
+        """Creates the schema of a release, with some jobs."""
+        self.sql(f"BEGIN; {released_sql(version, schema=SCHEMA)} {ENQUEUE} {COMPLETE} COMMIT")
 
     def allow_one_connection(self):
         self.server.psql(f"ALTER ROLE {self.role} CONNECTION LIMIT 1")
@@ -78,11 +84,19 @@ class Site:
         )
         assert done.returncode == 0, done.stderr
 
-    def dump(self):
-        argv = [self.server.binaries / "pg_dump", "--schema-only", f'--schema="{SCHEMA}"', self.admin]
+    def dump(self, *options):
+        options = ["--schema-only", f'--schema="{self.target.schema}"', *options]
+        argv = [self.server.binaries / "pg_dump", *options, self.admin]
         lines = subprocess.run(argv, check=True, capture_output=True, text=True).stdout.splitlines()
         assert self.sql("SELECT count(*) FROM pg_index WHERE NOT indisvalid") == "0"  # pg_dump leaves these out
-        return [line.replace(self.role, "owner") for line in lines if not line.startswith("\\")]
+        return [as_restored(line).replace(self.role, "owner") for line in lines if not line.startswith("\\")]
+
+
+def as_restored(line):
+    """Removes what changes in a trigger or a view when it is dumped and restored, as those of the releases were."""
+    if line.startswith("CREATE TRIGGER"):
+        return re.sub(r"[()]", "", line)
+    return re.sub(r"^( +(?:NULL|'\w*')::[\w ]+) AS \w+", r"\1", line)
 
 
 def new_site(server):
@@ -114,54 +128,57 @@ def expected(default_server):
 @pytest.mark.parametrize(
     ("installed", "user"),
     [
-        (0, "superuser"),
-        (14, "superuser"),
-        (26, "owner"),
-        (50, "one connection"),
-        (74, "superuser"),
-        *(pytest.param(number, "one connection", marks=pytest.mark.soak) for number in (0, 14, 18, 22, 74)),
+        (None, "superuser"),
+        ("0.1.0", "superuser"),
+        ("0.2.0", "owner"),
+        ("0.3.0", "one connection"),
+        (VERSIONS[-1], "superuser"),
+        *(pytest.param(version, "one connection", marks=pytest.mark.soak) for version in (None, "0.1.0")),
     ],
 )
 async def test_a_new_and_an_upgraded_schema_have_the_same_objects_owners_and_grants(site, expected, installed, user):
-    site.sql(f'CREATE SCHEMA "{SCHEMA}"')
     if installed:
         site.install(installed)
+    else:
+        site.sql(f'CREATE SCHEMA "{SCHEMA}"')
     if user == "one connection":
         site.allow_one_connection()
     await migrate.up(Target(site.admin, schema=SCHEMA) if user == "superuser" else site.target)
     assert site.dump() == expected
 
 
-@pytest.mark.ci
-async def test_the_last_release_is_upgraded_to_the_same_schema(site, expected, tmp_path):
-    environ = {"ROTA_DSN": site.dsn, "ROTA_SCHEMA": SCHEMA, "PYTHONPATH": str(source_of("0.5.0"))}
-    assert run_rota(["migrate", "up"], folder=tmp_path, environ=environ).status == 0
-    site.sql(ENQUEUE)
-    await migrate.up(site.target)
-    assert site.dump() == expected
-
-
 async def test_the_owner_also_gets_what_the_superuser_created_under_an_earlier_release(site, expected):
-    site.install(50)
-    site.sql(f"RESET ROLE; BEGIN; {archived_sql(74, first=51, schema=SCHEMA)} COMMIT")
+    site.install("0.4.0")
+    site.sql(
+        f"""RESET ROLE;
+        ALTER TABLE "{SCHEMA}".paused_jobs OWNER TO CURRENT_USER;
+        ALTER FUNCTION "{SCHEMA}".add_jobs OWNER TO CURRENT_USER"""
+    )
     await migrate.up(Target(site.admin, schema=SCHEMA))
     assert site.dump() == expected
 
 
-async def test_an_upgrade_that_is_interrupted_after_each_migration_ends_in_the_same_schema(site, expected):
+@pytest.mark.parametrize(
+    "version", [VERSIONS[0], *(pytest.param(version, marks=pytest.mark.soak) for version in VERSIONS[1:])]
+)
+async def test_an_upgrade_can_be_interrupted_after_each_migration_while_old_producers_enqueue(site, expected, version):
     def interrupt(_steps):
         raise DatabaseError("interrupted")
 
-    site.install(72)
-    for _ in migrate.migrations(SCHEMA)[72:]:
-        with pytest.raises(DatabaseError, match="interrupted"):
-            await migrate.up(Target(site.admin, schema=SCHEMA), Options(applied=interrupt))
-        site.sql(ENQUEUE + COMPLETE)
+    site.install(version)
+    pending = migrate.migrations(SCHEMA)[last_migration(version) :]
+    with psycopg.connect(site.dsn, autocommit=True) as producer:
+        producer.execute(ENQUEUE_WITH_OPTIONS)
+        for _ in pending:
+            with pytest.raises(DatabaseError, match="interrupted"):
+                await migrate.up(Target(site.admin, schema=SCHEMA), Options(applied=interrupt))
+            producer.execute(ENQUEUE_WITH_OPTIONS)
+        assert producer.execute(ALIKE).fetchall() == [(1 + len(pending),)]
     assert site.dump() == expected
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("installed", [14, 26])
+@pytest.mark.parametrize("installed", ["0.1.0", "0.2.0"])
 def test_the_script_upgrades_to_the_same_schema_and_can_be_repeated(site, expected, installed):
     site.install(installed)
     site.sql("RESET ROLE;" + migrate.script(SCHEMA) * 2)
@@ -171,7 +188,7 @@ def test_the_script_upgrades_to_the_same_schema_and_can_be_repeated(site, expect
 @pytest.mark.matrix
 @pytest.mark.parametrize("one_connection", [True, False])
 def test_django_upgrades_to_the_same_schema(site, expected, one_connection):
-    site.install(14)
+    site.install("0.1.0")
     if one_connection:
         site.allow_one_connection()
     site.django()
@@ -179,13 +196,12 @@ def test_django_upgrades_to_the_same_schema(site, expected, one_connection):
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("installed", [50, 0])
-def test_django_stops_at_a_named_migration_unless_the_database_is_new(site, expected, installed):
+@pytest.mark.parametrize("installed", ["0.3.0", None])
+def test_django_makes_the_schema_current_even_for_a_named_migration(site, expected, installed):
     if installed:
         site.install(installed)
     site.django('call_command("migrate", "rota", "0072", verbosity=0)')
-    reached = int(site.sql(f'SELECT max(number) FROM "{SCHEMA}".migrations'))
-    assert reached == (72 if installed else migrate.migrations(SCHEMA)[-1].number)
+    assert site.dump() == expected
     site.django('migrate(); call_command("migrate", "rota", check_unapplied=True)')
     assert site.dump() == expected
 
@@ -212,30 +228,15 @@ def test_django_installs_the_same_schema_without_waiting_for_other_transactions(
     ids=["an atomic block", "no autocommit", "an event loop"],
 )
 def test_django_upgrades_inside(site, expected, code):
-    site.install(14)
+    site.install("0.1.0")
     site.django(code)
     assert site.dump() == expected
 
 
 async def test_a_build_on_one_connection_gives_up_in_time(site):
-    site.install(14)
+    site.install("0.1.0")
     site.allow_one_connection()
     with psycopg.connect(site.admin) as other:
         other.execute(ENQUEUE)
         with pytest.raises(DatabaseError, match=r"gave up on index \w+ after waiting 0.2 s for another transaction"):
             await migrate.up(site.target, Options(timeout_s=0.2))
-
-
-async def test_the_next_run_drops_the_functions_that_an_open_transaction_kept(site, expected, monkeypatch):
-    monkeypatch.setattr(upgrade, "OLD_CALLS_S", 0)
-    site.install(21)
-    progress = []
-    with psycopg.connect(site.admin) as other:
-        other.execute("SELECT 1")
-        await migrate.up(site.target, Options(report=progress.append))
-        other.rollback()
-        assert site.sql(REPLACED) == "2"
-        assert "previous_enqueue" in progress[-1]
-        monkeypatch.setattr(upgrade, "OLD_CALLS_S", WAIT_S)
-        assert await migrate.up(site.target) == []
-    assert site.dump() == expected

@@ -19,7 +19,7 @@ from rota.queue.monitor.io.statistics import Statistics
 from rota.queue.monitor.overview import EVERYTHING, Viewer
 from rota.queue.monitor.series import STEPS, Span
 from rota.worker.io.pruner import Pruner
-from tests.old_schemas import archived_sql
+from tests.old_schemas import released_sql
 
 VIEWERS = (EVERYTHING, Viewer("acme"), Viewer("all"), Viewer("nobody"))
 ADD = """
@@ -97,7 +97,9 @@ async def test_counts_follow_retry_cancel_and_retention(database: Database, conn
     store = Store(database)
     add(conn, 60, apart_s=60)
     await Statistics(database).roll_up()
-    retried = await store.retry_many(job.id for job in await store.failed(kinds=["mail"]))
+    failed = conn.execute("SELECT id FROM rota.jobs WHERE state = 'failed' AND kind = 'mail' ORDER BY id")
+    retried = [job_id for (job_id,) in failed]
+    await store._retry_jobs(retried)
     await assert_exact(database, conn)
     await store.cancel(retried[:3], reason="No")
     await assert_exact(database, conn)
@@ -186,7 +188,7 @@ async def test_a_reader_rolls_up_the_history_of_an_upgrade(dsn: str, monkeypatch
     monkeypatch.setattr(statistics, "ROLLUP_ROWS", 8)
     database = Database(Target(dsn), size=1)
     with psycopg.connect(dsn, autocommit=True) as conn:
-        conn.execute(archived_sql(15))
+        conn.execute(released_sql("0.1.0"))
         add(conn)
         await migrate.up(database.target)
         try:

@@ -86,7 +86,7 @@ def test_the_wheel_contains_exactly_the_source_files(built: Built) -> None:
     assert program == source_files(*PACKAGED)
     assert "rota/py.typed" in program
     assert {name for name in program if name.endswith(".sql")} > {
-        "rota/schema/archive/0001_jobs.sql",
+        "rota/schema/migrations/0001_jobs.sql",
         "rota/schema/jobs.sql",
         "rota/queue/io/sql/claims/claim.sql",
     }

@@ -1,7 +1,5 @@
 """The documented roles can use steps and signals, and so can roles that existed before the migration that adds them."""
 
-import re
-
 import asyncpg
 import pytest
 
@@ -14,23 +12,12 @@ from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, Release
 from rota.queue.steps import Receive, Succeeded, Wait
 from rota.queue.streams import Append, Emitted
 from tests.integration.project.roles import current_grants, released_grants
-from tests.old_schemas import archived_sql
+from tests.old_schemas import released_sql
 
 pytestmark = pytest.mark.ci
 
-STEPS_MIGRATION = 25
+
 ROLES = ("steps_worker", "steps_enqueuer", "steps_reader", "steps_gateway", "steps_console")
-
-
-def grants_on_what_exists(grants, schema):
-    """The grants, without the tables and functions that this script of migrations does not create."""
-    existing = set(re.findall(r'rota"?\.(\w+)', schema))
-
-    def narrow(grant):
-        names = [name for name in grant["names"].split(", ") if name.removeprefix("rota.") in existing]
-        return f"{grant['start']}{', '.join(names)}{grant['end']}" if names else ""
-
-    return re.sub(r"(?m)^(?P<start>GRANT .*? )(?P<names>rota\.\w+(, rota\.\w+)*)(?P<end> TO .*)", narrow, grants)
 
 
 @pytest.fixture(params=["documented", "upgraded"])
@@ -38,8 +25,9 @@ async def stores(request, dsn):
     """A store for each of the roles worker, enqueuer, reader and gateway, where new functions are private."""
     script = [*migrate.statements("rota", is_new=True), current_grants("steps")]
     if request.param == "upgraded":
-        old = archived_sql(STEPS_MIGRATION - 1)
-        script = [old, grants_on_what_exists(released_grants("0.4.0", "steps"), old), *migrate.statements("rota")]
+        # That release has no console, and its manual grants no functions.
+        more = f"CREATE ROLE steps_console; GRANT EXECUTE ON ALL ROUTINES IN SCHEMA rota TO {', '.join(ROLES)}"
+        script = [released_sql("0.1.0"), released_grants("0.1.0", "steps"), more, *migrate.statements("rota")]
     conn = await asyncpg.connect(dsn)
     databases = [Database(Target(dsn.replace("//rota@", f"//{role}@")), size=1) for role in ROLES[:4]]
     async with conn.transaction():

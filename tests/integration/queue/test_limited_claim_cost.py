@@ -3,6 +3,7 @@
 import asyncpg
 import pytest
 
+from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
 from rota.queue.io.store import Store
@@ -10,7 +11,7 @@ from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome
 from rota.queue.limits import Limits
 from rota.worker.claiming.io import claimer as claimer_module
 from rota.worker.claiming.io.claimer import Claimer
-from tests.old_schemas import archived_sql
+from tests.old_schemas import install_release
 
 pytestmark = pytest.mark.ci
 
@@ -18,9 +19,6 @@ HOLDER = Holder("here:1:aa")
 ENTRIES = """
     SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::bigint, sum(pg_stat_get_xact_numscans(indexrelid))::bigint
     FROM pg_index WHERE indrelid = 'rota.open_jobs'::regclass"""
-OLD_CLAIM = (
-    "SELECT count(*) FROM rota.claim_turns('work', $1, 300, 3, NULL, 250, NULL, false, NULL, NULL, NULL, 'h', NULL)"
-)
 
 
 class CountingDatabase(Database):
@@ -117,18 +115,14 @@ async def test_leases_of_all_generations_count(store):
     assert await store.database.fetch("SELECT generation, earlier FROM rota.lease_generations") == [(7, [3, 4, 5, 6])]
 
 
-async def test_a_role_and_a_lease_from_before_the_upgrade_keep_the_limit(dsn):
-    conn = await asyncpg.connect(dsn)
+async def test_a_lease_from_before_the_upgrade_counts_towards_the_limit(dsn, psql):
+    install_release(dsn, "0.2.0")
+    psql(dsn, "SELECT rota.enqueue('work') FROM generate_series(1, 300)")
+    psql(dsn, "SELECT rota.claim_turns('work', 20, 300, 3, NULL, 250, NULL, false, NULL, NULL, NULL, 'h', NULL)")
+    await migrate.up(Target(dsn))
+    store = Store(Database(Target(dsn), size=1))
     try:
-        await conn.execute("BEGIN")
-        await conn.execute(archived_sql(39))
-        await conn.execute(
-            "GRANT USAGE ON SCHEMA rota TO pg_monitor; GRANT ALL ON ALL TABLES IN SCHEMA rota TO pg_monitor; "
-            "SELECT rota.enqueue('work') FROM generate_series(1, 300)"
-        )
-        assert await conn.fetchval(OLD_CLAIM, 20) == 20
-        await conn.execute(archived_sql(41, first=40))
-        await conn.execute("SET ROLE pg_monitor")
-        assert [await conn.fetchval(OLD_CLAIM, 100) for _ in range(4)] == [100, 100, 30, 0]
+        claims = [await store.claim_turns(request(100, fleet=250), holder=HOLDER) for _ in range(4)]
     finally:
-        await conn.close()
+        await store.database.stop()
+    assert [len(jobs) for jobs in claims] == [100, 100, 30, 0]

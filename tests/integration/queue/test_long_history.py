@@ -3,20 +3,17 @@
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator
-from contextlib import nullcontext
 from datetime import timedelta
 from random import Random
 
 import psycopg
 import pytest
 
-from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target, statement
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.history.retention import SCAN_ROWS
 from rota.queue.io.store import Store
 from rota.worker.io.pruner import Pruner
-from tests.old_schemas import archived_sql
 from tests.postgres_servers import Server
 
 pytestmark = pytest.mark.ci
@@ -101,24 +98,6 @@ async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_d
             await database.stop()
         left = conn.execute("SELECT kind, count(*) FROM rota.ended_jobs GROUP BY kind").fetchall()
     assert left == [("usual", JOBS - JOBS // 4)]
-
-
-@pytest.mark.matrix
-@pytest.mark.parametrize("complete", [True, False], ids=["valid", "interrupted"])
-async def test_migration_keeps_a_prebuilt_index_only_if_it_is_valid(dsn: str, complete: bool) -> None:
-    index = "SELECT indexrelid, indisvalid FROM pg_index WHERE indexrelid = 'rota.ended_jobs_age'::regclass"
-    with psycopg.connect(dsn, autocommit=True) as conn, psycopg.connect(dsn) as writer:
-        conn.execute(archived_sql(12))
-        if not complete:
-            writer.execute("DELETE FROM rota.ended_jobs")
-            conn.execute("SET lock_timeout = '50ms'")
-        with nullcontext() if complete else pytest.raises(psycopg.errors.LockNotAvailable):
-            conn.execute("CREATE INDEX CONCURRENTLY ended_jobs_age ON rota.ended_jobs (finished_at)")
-        writer.rollback()
-        ((before, _),) = conn.execute(index).fetchall()
-        await migrate.up(Target(dsn))
-        ((after, valid),) = conn.execute(index).fetchall()
-    assert valid and (after == before) is complete
 
 
 def test_ended_job_cannot_have_an_open_state(aged_dsn: str) -> None:

@@ -10,9 +10,9 @@ from rota.io.postgres import migrate
 
 
 class RotaStep(Operation):
-    """Applies one of Rota's numbered migrations, unless `rota migrate up` has already done so.
+    """Stands for one of Rota's numbered migrations in a project's history.
 
-    In a new database, the first step creates the current schema, as a squashed migration would. Django's `replaces` is
+    The first step that runs creates the current schema or upgrades to it, as a squashed migration would. `replaces` is
     not used, because `manage.py migrate rota 0050` fails for a migration that is replaced.
 
     Args:
@@ -35,7 +35,7 @@ class RotaStep(Operation):
             return
         conf.connection(connection.alias)
         if schema_editor.collect_sql:
-            for statement in migrate.statements(conf.schema(), first=self.number, last=self.number):
+            for statement in migrate.statements(conf.schema(), first=self.number, grants_to=self.number):
                 schema_editor.execute(statement, params=None)
         else:
             upgrade.apply(connection, self.number)

@@ -1,4 +1,4 @@
-"""Applies a migration for `manage.py migrate` as `rota migrate up` does, without blocking the job tables.
+"""Upgrades the schema for `manage.py migrate` as `rota migrate up` does, without blocking the job tables.
 
 Django runs each step inside a transaction, where an index cannot be built concurrently and a lock timeout cannot be
 retried. The driver begins that transaction only with its first statement, so the step can run before it in autocommit
@@ -27,7 +27,7 @@ _IDLE: Final = 0
 
 
 def apply(connection: Any, number: int) -> None:
-    """Applies one of Rota's migrations, unless the database has it already.
+    """Makes the schema current, and extends the grants to the tables up to the migration of this number.
 
     The step runs in Django's transaction if the schema has never held a job, as in a new or a test database. It also
     does if the caller has begun a transaction, whose locks an upgrade would wait for, or runs an event loop.
@@ -50,7 +50,7 @@ def _upgrade(connection: Any, work: BlockingSession, number: int) -> None:
             work, watch, schema=schema, steps=migrate.migrations(schema), pooled=is_pooled(), options=options
         )
         try:
-            asyncio.run(upgrade.run(last=number))
+            asyncio.run(upgrade.run(grants_to=number))
         except DatabaseError as error:
             raise CommandError(str(error)) from error
 

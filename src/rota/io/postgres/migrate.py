@@ -1,9 +1,8 @@
 """Lists and applies the numbered migrations of Rota's schema, and checks that a schema supports this program.
 
 A new schema is created directly from the files in `rota/schema/`. An existing one gets each pending `NNNN_name.sql` of
-the folders `archive` and `migrations` there, in order. A program is identified by the number of its last migration.
-It runs on a schema that has all its migrations, and on a newer one unless a later migration has recorded a higher
-number as its oldest program.
+the folder `migrations` there, in order, and then the routines. A program is identified by the number of its last
+migration. It runs on a schema that has all its migrations, unless one records a higher number as its oldest program.
 """
 
 import asyncio
@@ -23,7 +22,7 @@ from rota.formats.hints import ROTA
 from rota.io.postgres import migration_sql as sql
 from rota.io.postgres import schema_source
 from rota.io.postgres.database import Connection, Target, connect, fill_in, to_rota_error, why_read_only
-from rota.io.postgres.migration_sql import HAS_OBJECTS, LAST_ARCHIVED, LOCK, in_order, structure_only
+from rota.io.postgres.migration_sql import HAS_OBJECTS, LOCK, structure_only
 from rota.io.postgres.migration_sql import Migration as Migration  # noqa: PLC0414 - this exports the name
 from rota.version import SERVER_VERSION_MIN, __version__
 lazy from rota.io.postgres.upgrade import Options, Upgrade
@@ -77,40 +76,39 @@ def migrations(schema: str) -> list[Migration]:
 
 @functools.lru_cache(maxsize=1)
 def _read_migrations(schema: str) -> Sequence[Migration]:
-    """Reads the files, which takes 20 ms. Django asks for them once for each of its own migrations."""
+    """Reads the files. Django asks for them once for each of its own migrations."""
     found = []
-    for entry in (entry for folder in ("archive", "migrations") for entry in (schema_source.FOLDER / folder).iterdir()):
+    for entry in (schema_source.FOLDER / "migrations").iterdir():
         match = re.fullmatch(r"(\d{4})_(\w+)\.sql", entry.name)
         if match:
             text = fill_in(entry.read_text(encoding="utf-8"), schema=schema)
             found.append(Migration(int(match[1]), match[2], text))
-    return in_order(found)
+    return sorted(found, key=lambda step: step.number)
 
 
-def statements(schema: str, *, first: int = 1, last: int | None = None, is_new: bool = False) -> list[str]:
-    """Returns the statements that apply the pending migrations in a range, in the caller's transaction.
-
-    A new schema becomes the current one, whatever `last` is, because the caller's next migration may use this program.
+def statements(schema: str, *, first: int = 1, grants_to: int | None = None, is_new: bool = False) -> list[str]:
+    """Returns the statements that make the schema current, in the caller's transaction.
 
     Args:
         schema: The name of the schema.
         first: The first migration that may be pending.
-        last: The migration to stop at, if it is in the archive.
+        grants_to: The migration that the project's own history has reached. See `migration_sql.inherit_grants`.
         is_new: Whether the schema is known to be new, which leaves out the SQL of an upgrade.
     """
     steps = migrations(schema)
-    last = last or steps[-1].number
-    goal = sql.goal(steps, last)
+    pending = [] if is_new else steps[first - 1 :]
     found = [f"DO $$ BEGIN PERFORM pg_advisory_xact_lock({LOCK}, hashtext('{schema}')); END $$;", sql.begin(schema)]
-    if goal > LAST_ARCHIVED:
-        found.append(sql.refuse_old_workers(schema, goal))
+    if pending:
+        found.append(sql.refuse_old_workers(schema, steps))
     if first == 1:
         found.append(sql.create(schema, steps))
-    if not is_new:
-        found += [f"-- {step.label}\n{sql.unless_applied(schema, step)}" for step in steps[first - 1 : goal]]
-    if first == 1 or goal > LAST_ARCHIVED:
-        found.append(sql.routines(schema, steps))
-    return [*found, sql.hand_over(schema, found), sql.inherit_grants(schema, last)]
+    return [
+        *found,
+        *(f"-- {step.label}\n{sql.unless_applied(schema, step, steps)}" for step in pending),
+        sql.routines(schema, steps),
+        sql.hand_over(schema, pending),
+        sql.inherit_grants(schema, grants_to or steps[-1].number),
+    ]
 
 
 def script(schema: str) -> str:
@@ -172,7 +170,7 @@ async def _up(target: Target, options: Options) -> None:
                 stack.push_async_callback(watch.close)
         steps, pooled = migrations(target.schema), conn.local_settings is not None
         upgrade = Upgrade(conn, watch, schema=target.schema, steps=steps, pooled=pooled, options=options)
-        await upgrade.run(last=steps[-1].number)
+        await upgrade.run(grants_to=steps[-1].number)
 
 
 def describe(committed: Sequence[Migration], schema: str) -> str:
@@ -283,7 +281,7 @@ async def _applied(conn: Connection, target: Target) -> list[Applied]:
     exists: Any = await conn.fetchval("SELECT to_regclass($1)", f'"{schema}".migrations')
     if exists is None:
         return []
-    # The column oldest_program is missing before migration 23, and null where a migration supports no older program.
+    # The column oldest_program is missing in a schema of 0.1.0, and null where a migration supports no older program.
     query = """
         SELECT number, name, applied_at, applied_by, coalesce((to_jsonb(m) ->> 'oldest_program')::integer, number)
         FROM :"schema".migrations AS m ORDER BY number"""

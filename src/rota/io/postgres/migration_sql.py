@@ -4,13 +4,14 @@
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from rota.formats.hints import PLAIN
 from rota.io.postgres import schema_source
 from rota.io.postgres.database import fill_in
-from rota.version import __version__
+from rota.io.postgres.schema_source import REFUSED
+from rota.version import PREVIOUS_PROGRAM, PREVIOUS_RELEASE, __version__
 
 LOCK: Final = 0x526F7461
 """The advisory lock of migrations ("Rota" in ASCII), together with a hash of the schema's name."""
@@ -18,52 +19,16 @@ LOCK: Final = 0x526F7461
 HAS_OBJECTS: Final = "to_regclass(quote_ident(:'schema') || '.open_jobs_queued_key') IS NOT NULL"
 """An SQL condition: the first migration's objects are in the schema."""
 
-LAST_ARCHIVED: Final = 74
-"""The migrations up to this one contain their own routines and grants. Later ones change only tables and data."""
-
-OLDEST_WORKER: Final = 68
-"""The `program` that a worker of the previous release registers. Earlier workers cannot run on the current schema."""
-
-REFUSED: Final = "55000"
-"""The SQLSTATE with which the statements below refuse to migrate."""
-
-CONCURRENT_INDEXES_SINCE: Final = 13
-"""Earlier migrations index columns that they add themselves. Every release contains them all."""
-
-REPLACED_FUNCTIONS: Final = ("previous_enqueue", "previous_enqueue_many")
-"""The names that migration 22 gives to the functions that it replaces, before it drops them."""
-
-_OLDEST_PROGRAM: Final = re.compile(r"^-- oldest program: (\d+)$", re.MULTILINE)
 _CREATE_INDEX: Final = re.compile(
     r'^CREATE (?P<unique>UNIQUE )?INDEX (?:IF NOT EXISTS )?(?P<name>\w+)\s+(?P<rest>ON "\w+"\.(?P<table>\w+)[^;]*);',
     re.MULTILINE,
 )
 _CREATE_TABLE: Final = re.compile(r'CREATE (?:UNLOGGED )?TABLE (?:IF NOT EXISTS )?"\w+"\.(\w+)')
 _CHANGED_TABLE: Final = re.compile(r'\b(?:ALTER TABLE|LOCK TABLE|ON) "\w+"\.(\w+)')
-_CREATE_FUNCTION: Final = re.compile(r'^CREATE (?:OR REPLACE )?(?:FUNCTION|PROCEDURE) "\w+"\.(\w+)', re.MULTILINE)
-_CREATE_OBJECT: Final = re.compile(r'^CREATE [A-Z ]+ "\w+"\.(\w+)', re.MULTILINE)
-_DROP_REPLACED: Final = re.compile(rf'^DROP FUNCTION "\w+"\.{REPLACED_FUNCTIONS[0]}, [^;]*;', re.MULTILINE)
 
-# Where functions are private by default, the statements of running programs must be able to call the new ones. A role
-# with a grant on uuid_v7_tail, an internal function of the first migration, has been given all such functions.
-_GRANT_FUNCTIONS: Final = """DO $grants$
-DECLARE
-    given record;
-BEGIN
-    FOR given IN
-        SELECT added.oid::regprocedure AS function, a.grantee::regrole AS role
-        FROM pg_proc AS first CROSS JOIN aclexplode(first.proacl) AS a
-        JOIN pg_proc AS added ON added.pronamespace = first.pronamespace
-        WHERE first.pronamespace = quote_ident(:'schema')::regnamespace AND first.proname = 'uuid_v7_tail'
-          AND a.grantee NOT IN (0, first.proowner) AND added.proname = ANY ('{{names}}') AND NOT added.prosecdef
-    LOOP
-        EXECUTE concat('GRANT EXECUTE ON ROUTINE ', given.function, ' TO ', given.role);
-    END LOOP;
-END
-$grants$;
-"""
+_MAJOR_AND_MINOR: Final = "string_to_array(substring({} FROM '^[0-9]+[.][0-9]+'), '.')::integer[]"
 
-# The column program is missing before migration 51. The 60 seconds are LIVE_S of rota.queue.fleet.servers.
+# The 60 seconds are LIVE_S of rota.queue.fleet.servers.
 _REFUSE_OLD_WORKERS: Final = """DO $workers$
 DECLARE
     names text;
@@ -73,11 +38,12 @@ BEGIN
     END IF;
     SELECT string_agg(concat(s.holder, ' (Rota ', s.version, ')'), ', ' ORDER BY s.holder) INTO names
     FROM :"schema".servers AS s
-    WHERE s.seen_at >= now() - interval '60 seconds' AND coalesce((to_jsonb(s) ->> 'program')::integer, 0) < {oldest};
+    WHERE s.seen_at >= now() - interval '60 seconds' AND {release} < {oldest};
     IF names IS NOT NULL THEN
         RAISE EXCEPTION USING ERRCODE = '{code}', MESSAGE = concat(
-            'These workers are too old for the schema of Rota {version}: ', names, '. Stop them and migrate again, ',
-            'or upgrade one release at a time. A worker that was killed counts for another minute.');
+            'These workers are too old for the schema of Rota {version}, which needs {previous} or later: ', names,
+            '. Stop them and migrate again, or upgrade one release at a time. ',
+            'A worker that was killed counts for another minute.');
     END IF;
 END
 $workers$;"""
@@ -111,7 +77,7 @@ $owner$;"""
 _INHERIT_GRANTS: Final = """DO $grants$ BEGIN
     IF current_setting('transaction_read_only') = 'off' AND (
         SELECT pg_has_role(proowner, 'USAGE') FROM pg_proc WHERE oid = to_regproc(':"schema".inherit_grants')) THEN
-        PERFORM :"schema".inherit_grants({last});
+        PERFORM :"schema".inherit_grants({number});
     END IF;
 END $grants$;"""
 
@@ -137,24 +103,16 @@ class Migration:
 
     Attributes:
         text: Its SQL, with the schema's name filled in.
-        new_functions: The names of its functions that no earlier migration has.
     """
 
     number: int
     name: str
     text: str = field(repr=False)
-    new_functions: tuple[str, ...] = field(default=(), repr=False)
 
     @property
     def label(self) -> str:
         """The file's name without its extension."""
         return f"{self.number:04}_{self.name}"
-
-    @property
-    def oldest_program(self) -> int | None:
-        """The migration that a program must contain to run on the schema after this one, if the file states it."""
-        match = _OLDEST_PROGRAM.search(self.text)
-        return int(match[1]) if match else None
 
     @property
     def created_tables(self) -> list[str]:
@@ -169,8 +127,6 @@ class Migration:
     @property
     def indexes(self) -> list[Index]:
         """The indexes that an upgrade builds before it runs the rest of the file."""
-        if self.number < CONCURRENT_INDEXES_SINCE:
-            return []
         return [
             Index(
                 match["name"],
@@ -183,29 +139,15 @@ class Migration:
         ]
 
     def for_upgrade(self, built: Iterable[Index]) -> str:
-        """Returns the text for a schema that is in use.
-
-        It lacks the statements of the indexes that exist already. It also keeps the two functions that migration 22
-        replaces, because dropping them would fail the enqueues that are waiting for its locks.
-        """
-        text = _DROP_REPLACED.sub("", self.text)
+        """Returns the text without the statements of the indexes that exist already."""
+        text = self.text
         for index in built:
             text = text.replace(index.statement, "")
         return text
 
 
-def in_order(steps: Iterable[Migration]) -> list[Migration]:
-    """Sorts the migrations, and notes the functions that each of them adds."""
-    ordered, known = [], set[str]()
-    for step in sorted(steps, key=lambda step: step.number):
-        added = set(_CREATE_FUNCTION.findall(step.text)) - known
-        known |= added
-        ordered.append(replace(step, new_functions=tuple(sorted(added))))
-    return ordered
-
-
 def begin(schema: str) -> str:
-    """Returns the statement that creates the schema and its table of migrations, if they are missing."""
+    """Returns the statement that creates the schema, its table of migrations and that table's columns, if missing."""
     # IF NOT EXISTS would not do: PostgreSQL checks the CREATE privilege before it checks whether the object exists.
     advice = structure_only(schema).replace("'", "''")
     return fill_in(
@@ -232,6 +174,14 @@ BEGIN
         RAISE EXCEPTION USING ERRCODE = '{REFUSED}',
             MESSAGE = 'The schema {schema} {advice}';
     END IF;
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = ':"schema".migrations'::regclass
+                   AND attname = 'checked_roles') THEN
+        ALTER TABLE :"schema".migrations
+            ADD IF NOT EXISTS oldest_program integer,  -- the migration that a program needs to run after this one
+            ADD IF NOT EXISTS checksums text[],  -- of the views and triggers, if the routines were installed with it
+            ADD IF NOT EXISTS grants_pending boolean,  -- inherit_grants has not applied its rules yet; null: it has
+            ADD checked_roles oid[];  -- the roles to which its grant rules are never applied again
+    END IF;
 END
 $begin$;""",
         schema=schema,
@@ -249,26 +199,28 @@ def structure_only(schema: str, command: str = PLAIN) -> str:
     )
 
 
-def record(schema: str, step: Migration) -> str:
-    """Returns the statements that follow a migration: they grant its new functions, and record it as applied."""
-    columns, values = "number, name, applied_by", f"{step.number}, '{step.name}', '{__version__}'"
-    if step.oldest_program is not None:
-        columns, values = f"{columns}, oldest_program", f"{values}, {step.oldest_program}"
-    if step.number > LAST_ARCHIVED:
-        columns, values = f"{columns}, grants_pending", f"{values}, true"
-    insert = f'INSERT INTO :"schema".migrations ({columns}) VALUES ({values});'
-    grants = _GRANT_FUNCTIONS.replace("{names}", ",".join(step.new_functions)) if step.new_functions else ""
-    return fill_in(grants + insert, schema=schema)
+def record(schema: str, step: Migration, steps: Sequence[Migration]) -> str:
+    """Returns the statement that records one of the migrations as applied.
+
+    A schema that lacked a migration of the previous release also lacks its routines. No earlier program may start on
+    it, or continue its upgrade, until `routines` has installed the current ones.
+    """
+    oldest_program = PREVIOUS_PROGRAM if step.number > PREVIOUS_PROGRAM else steps[-1].number
+    return fill_in(_insert([step], oldest_program), schema=schema)
+
+
+def _insert(steps: Sequence[Migration], oldest_program: int) -> str:
+    rows = ",\n".join(f"({step.number}, '{step.name}', '{__version__}', {oldest_program}, true)" for step in steps)
+    columns = "number, name, applied_by, oldest_program, grants_pending"
+    return f'INSERT INTO :"schema".migrations ({columns}) VALUES\n{rows};'
 
 
 def create(schema: str, steps: Sequence[Migration]) -> str:
     """Returns one statement that creates the current structure and records all migrations, if the schema is new."""
-    rows = ",\n".join(f"({s.number}, '{s.name}', '{__version__}', {s.oldest_program or 'NULL'}, true)" for s in steps)
     return fill_in(
         f"""DO $create$ BEGIN IF NOT EXISTS (SELECT FROM :"schema".migrations) THEN
 {schema_source.structure()}
-INSERT INTO :"schema".migrations (number, name, applied_by, oldest_program, grants_pending) VALUES
-{rows};
+{_insert(steps, PREVIOUS_PROGRAM)}
 END IF; END $create$;""",
         schema=schema,
     )
@@ -276,40 +228,45 @@ END IF; END $create$;""",
 
 def routines(schema: str, steps: Sequence[Migration]) -> str:
     """Returns one statement that installs the routines, if the last of all migrations has just been recorded."""
-    return fill_in(schema_source.routines(steps[-1].number), schema=schema)
+    return fill_in(schema_source.routines(steps[-1].number, PREVIOUS_PROGRAM), schema=schema)
 
 
-def goal(steps: Sequence[Migration], last: int) -> int:
-    """Returns where an upgrade to this number ends. After the archive, only the last migration has its routines."""
-    return last if last <= LAST_ARCHIVED else steps[-1].number
-
-
-def refuse_old_workers(schema: str, last: int) -> str:
-    """Returns one statement that fails if this migration is pending, and a live worker is too old for the routines."""
-    text = _REFUSE_OLD_WORKERS.format(last=last, oldest=OLDEST_WORKER, code=REFUSED, version=__version__)
+def refuse_old_workers(schema: str, steps: Sequence[Migration]) -> str:
+    """Returns one statement that fails if a migration is pending, and a live worker is too old for the result."""
+    text = _REFUSE_OLD_WORKERS.format(
+        last=steps[-1].number,
+        release=_MAJOR_AND_MINOR.format("s.version"),
+        oldest=_MAJOR_AND_MINOR.format(f"'{PREVIOUS_RELEASE}'"),
+        previous=PREVIOUS_RELEASE,
+        version=__version__,
+        code=REFUSED,
+    )
     return fill_in(text, schema=schema)
 
 
-def hand_over(schema: str, statements: Iterable[str]) -> str:
-    """Returns one statement that gives this user's objects of Rota to the schema's owner, after these statements.
+def hand_over(schema: str, steps: Iterable[Migration]) -> str:
+    """Returns one statement that gives this user's objects of Rota to the schema's owner, after these migrations.
 
     That includes those of earlier upgrades, because a function that runs as its owner must move with its tables.
     """
     current = schema_source.definitions("TABLE", "VIEW", "SEQUENCE", "TYPE", *schema_source.FUNCTIONS)
-    names = {each.name for each in current} | {name for text in statements for name in _CREATE_OBJECT.findall(text)}
+    names = {each.name for each in current} | {name for step in steps for name in step.created_tables}
     return fill_in(_HAND_OVER.format(names=",".join(sorted(names))), schema=schema)
 
 
-def inherit_grants(schema: str, last: int) -> str:
-    """Returns one statement that extends the existing grants to what the migrations up to this number have added."""
-    return fill_in(_INHERIT_GRANTS.format(last=last), schema=schema)
+def inherit_grants(schema: str, number: int) -> str:
+    """Returns one statement that extends the existing grants to what the migrations up to this number have added.
+
+    The later ones wait, because a project's history may go on with the grants that it wrote for this migration.
+    """
+    return fill_in(_INHERIT_GRANTS.format(number=number), schema=schema)
 
 
-def unless_applied(schema: str, step: Migration) -> str:
+def unless_applied(schema: str, step: Migration, steps: Sequence[Migration]) -> str:
     """Returns one statement that applies and records a migration, unless the schema has it already."""
     applied = fill_in(f'SELECT FROM :"schema".migrations WHERE number = {step.number}', schema=schema)
     return (
         f"DO $migration$ BEGIN IF NOT EXISTS ({applied}) THEN EXECUTE ${step.name}_sql$\n"
-        f"{step.text.rstrip()}\n{record(schema, step)}\n"
+        f"{step.text.rstrip()}\n{record(schema, step, steps)}\n"
         f"${step.name}_sql$; END IF; END $migration$;"
     )

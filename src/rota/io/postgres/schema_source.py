@@ -1,7 +1,7 @@
 """Reads the current schema from its subject files in `rota/schema/`, and builds the SQL that installs it.
 
 The *structure* (tables, indexes, types and sequences) is created only in a new schema, and migrations change it in an
-existing one. The *routines* (functions, views, triggers and fixed grants) are installed from the files in both cases.
+existing one. The *routines* (functions, views and triggers) are installed from the files in both cases.
 """
 
 import functools
@@ -17,57 +17,125 @@ from rota.io.postgres.fragments import expand
 FOLDER: Final = Path(__file__).parents[2] / "schema"
 
 FUNCTIONS: Final = ("FUNCTION", "PROCEDURE")
-TRACKED: Final = ("VIEW", "TRIGGER", "GRANT")
-"""The routines that an upgrade applies only if they have changed, because they lock a table or could undo a REVOKE."""
+TRACKED: Final = ("VIEW", "TRIGGER")
+"""The routines that an upgrade replaces only if they have changed, because that locks a table."""
+RETIRED: Final = ("DROP TRIGGER", "DROP VIEW", "DROP FUNCTION", "DROP PROCEDURE")
 STRUCTURE: Final = ("TABLE", "INDEX", "TYPE", "SEQUENCE", "ALTER")
+
+REFUSED: Final = "55000"
+"""The SQLSTATE with which Rota's statements refuse to migrate."""
 
 _COMMENT: Final = r"--[^\n]*"
 _STATEMENT: Final = re.compile(
     rf"(?:\s+|{_COMMENT})*+((?:[^-'$;]+|{_COMMENT}|'[^']*'|(\$\w*\$)(?:[^$]++|\$)*?\2|[-$])*+;?)"
 )
-_CREATE: Final = re.compile(r'CREATE (?:UNIQUE |UNLOGGED |CONSTRAINT )?(\w+) (?::"schema"\.)?(\w+)')
+_CREATED: Final = "|".join((*STRUCTURE, *FUNCTIONS, *TRACKED))
+_CREATE: Final = re.compile(rf'CREATE (?:UNIQUE |UNLOGGED |CONSTRAINT )?({_CREATED}) (?::"schema"\.)?(\w+)')
+_OTHER: Final = re.compile(
+    rf'(ALTER|GRANT SELECT|GRANT EXECUTE|{"|".join(RETIRED)}) (?:IF EXISTS (?::"schema"\.)?(\w+))?'
+)
+_NAME: Final = re.compile(r':"schema"\.(\w+)')
+
+_INSTALLED: Final = """coalesce(
+    (SELECT checksums FROM :"schema".migrations WHERE checksums IS NOT NULL ORDER BY number DESC LIMIT 1), '{}')"""
 
 # Only the release whose last migration is the schema's newest installs its routines, and only once.
 # Bodies are not checked, so the functions need no order. A test checks them. Views come first, for their row types.
 _ROUTINES: Final = """DO $routines$
 DECLARE
     usual_check text := current_setting('check_function_bodies');
+    usual_messages text := current_setting('client_min_messages');
     namespace oid := quote_ident(:'schema')::regnamespace;
-    existing oid[] := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = namespace);
-    installed text[];
-    command text;
+    earlier pg_proc[] := ARRAY(SELECT p FROM pg_proc AS p WHERE pronamespace = namespace);
+    is_upgrade boolean := to_regproc(':"schema".uuid_v7_tail') IS NOT NULL;
+    installed text[] := {installed};
+    dependents text;
 BEGIN
 IF (SELECT max(number) FROM :"schema".migrations) <> {number} THEN
     RETURN;
 ELSIF (SELECT checksums IS NOT NULL FROM :"schema".migrations WHERE number = {number}) THEN
     RETURN;
 END IF;
-installed := coalesce(({installed}), '{{}}');
-{views}
 SET LOCAL check_function_bodies = off;
+SET LOCAL client_min_messages = warning;
+{views}
 {functions}
-PERFORM set_config('check_function_bodies', usual_check, true);
--- No role may attach a trigger that runs as the owner to a table of its own. Where functions are private by default, a
--- role with a grant on the internal uuid_v7_tail has been given all that run as their caller, and gets the new ones.
-FOR command IN
-    WITH added AS (SELECT * FROM pg_proc WHERE pronamespace = namespace AND oid <> ALL (existing))
-    SELECT concat('REVOKE ALL ON FUNCTION ', oid::regprocedure, ' FROM PUBLIC') FROM added
-    WHERE prosecdef AND prorettype = 'trigger'::regtype
-    UNION ALL
-    SELECT concat('GRANT EXECUTE ON ROUTINE ', added.oid::regprocedure, ' TO ', a.grantee::regrole)
-    FROM added, pg_proc AS first CROSS JOIN aclexplode(first.proacl) AS a
-    WHERE first.pronamespace = namespace AND first.proname = 'uuid_v7_tail' AND a.grantee NOT IN (0, first.proowner)
-      AND NOT added.prosecdef
-LOOP
-    EXECUTE command;
-END LOOP;
-{triggers_and_grants}
+{triggers}
+IF is_upgrade THEN
+    BEGIN
+{retired}
+    EXCEPTION WHEN dependent_objects_still_exist THEN
+        GET STACKED DIAGNOSTICS dependents = PG_EXCEPTION_DETAIL;
+        RAISE EXCEPTION USING ERRCODE = '{refused}', MESSAGE = concat(
+            'The upgrade removes a routine of Rota that your own objects use: ', dependents, '. ',
+            'Drop them and migrate again. Afterwards, create them with the current routines.');
+    END;
+END IF;
+{privileges}
+PERFORM set_config('check_function_bodies', usual_check, true), set_config('client_min_messages', usual_messages, true);
 UPDATE :"schema".migrations SET checksums = '{{{checksums}}}' WHERE number = {number};
+UPDATE :"schema".migrations SET oldest_program = {oldest_program} WHERE oldest_program > {oldest_program};
 END
 $routines$;"""
 
-INSTALLED: Final = 'SELECT checksums FROM :"schema".migrations WHERE checksums IS NOT NULL ORDER BY number DESC LIMIT 1'
-"""A query for the checksums of the tracked routines that a schema has."""
+# A part of _ROUTINES. It leaves the grants on the existing functions alone, so that it undoes no REVOKE.
+_PRIVILEGES: Final = """DECLARE
+    added pg_proc;
+    retired pg_proc;
+    given record;
+BEGIN
+    FOR added IN
+        SELECT * FROM pg_proc WHERE pronamespace = namespace AND oid NOT IN (SELECT e.oid FROM unnest(earlier) AS e)
+    LOOP
+        SELECT * INTO retired FROM unnest(earlier) AS e
+        WHERE e.proname = added.proname AND NOT EXISTS (SELECT FROM pg_proc AS p WHERE p.oid = e.oid);
+        IF FOUND THEN
+            -- Only its signature has changed, so it keeps its grants and its owner.
+            FOR given IN SELECT * FROM {grants_on_added} LOOP
+                EXECUTE concat('REVOKE ALL ON ROUTINE ', added.oid::regprocedure, ' FROM ', given.role);
+            END LOOP;
+            FOR given IN SELECT * FROM {grants_on_retired} LOOP
+                EXECUTE concat('GRANT EXECUTE ON ROUTINE ', added.oid::regprocedure, ' TO ', given.role, given.option);
+            END LOOP;
+            BEGIN
+                EXECUTE concat('ALTER ROUTINE ', added.oid::regprocedure, ' OWNER TO ', retired.proowner::regrole);
+            EXCEPTION WHEN insufficient_privilege THEN
+                NULL;  -- This user has the owner's privileges, but may not act as the owner. hand_over reports that.
+            END;
+        ELSE
+            -- Where functions are private by default, a role with a grant on the internal uuid_v7_tail has been given
+            -- all that run as their caller.
+            FOR given IN
+                SELECT a.grantee::regrole::text AS role FROM pg_proc AS first CROSS JOIN aclexplode(first.proacl) AS a
+                WHERE first.pronamespace = namespace AND first.proname = 'uuid_v7_tail'
+                  AND a.grantee NOT IN (0, first.proowner) AND NOT added.prosecdef
+                UNION ALL
+                SELECT 'PUBLIC' WHERE added.proname = ANY ('{{{public}}}')
+            LOOP
+                EXECUTE concat('GRANT EXECUTE ON ROUTINE ', added.oid::regprocedure, ' TO ', given.role);
+            END LOOP;
+        END IF;
+    END LOOP;
+    -- No role may attach a trigger that runs as the owner to a table of its own.
+    FOR given IN
+        SELECT oid::regprocedure AS function FROM pg_proc
+        WHERE pronamespace = namespace AND proname = ANY ('{{{trigger_functions}}}')
+          AND prosecdef AND prorettype = 'trigger'::regtype
+    LOOP
+        EXECUTE concat('REVOKE ALL ON FUNCTION ', given.function, ' FROM PUBLIC');
+    END LOOP;
+END;"""
+_GRANTS_ON: Final = """(
+                SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role,
+                       CASE WHEN a.is_grantable THEN ' WITH GRANT OPTION' END AS option
+                FROM aclexplode(coalesce({0}.proacl, acldefault('f', {0}.proowner))) AS a
+                WHERE a.grantee <> {0}.proowner) AS grants"""
+
+_CHANGED_TRIGGERS: Final = """
+    SELECT relation FROM (VALUES {current}) AS current (relation, checksum) WHERE checksum <> ALL ({installed})
+    UNION
+    SELECT c.relname::text FROM pg_trigger AS t JOIN pg_class AS c ON c.oid = t.tgrelid
+    WHERE c.relnamespace = quote_ident(:'schema')::regnamespace AND t.tgname = ANY ('{{{retired}}}')"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,8 +143,8 @@ class Definition:
     """One statement of a subject file.
 
     Attributes:
-        kind: The type of the object that it creates, or else its first word.
-        name: The name of that object, or empty.
+        kind: The type of the object that it creates, or else its first words, such as `DROP TRIGGER`.
+        name: The name of the object that it creates or drops, or empty.
         text: Its SQL, with the fragments expanded and without the comment above it.
     """
 
@@ -99,7 +167,7 @@ class Definition:
         """The SQL that installs a routine, whether or not it exists."""
         if self.text.startswith("CREATE CONSTRAINT TRIGGER"):  # PostgreSQL cannot replace these
             drop = f'DROP TRIGGER IF EXISTS {self.name} ON :"schema".{self.table};'
-            return f"IF installed <> '{{}}' THEN {drop} END IF;\n{self.text}"
+            return f"IF is_upgrade THEN {drop} END IF;\n{self.text}"
         return re.sub(r"^CREATE", "CREATE OR REPLACE", self.text)
 
 
@@ -107,9 +175,9 @@ def parse(text: str) -> Iterator[Definition]:
     """Splits a subject file into its statements."""
     for statement, _ in _STATEMENT.findall(text):
         if statement:
-            created = _CREATE.match(statement)
-            kind, name = created.groups() if created else (statement.split()[0], "")
-            assert kind in (*STRUCTURE, *FUNCTIONS, *TRACKED), f"a subject file cannot contain {statement[:60]}"
+            start = _CREATE.match(statement) or _OTHER.match(statement)
+            assert start, f"a subject file cannot contain {statement[:60]}"
+            kind, name = start.groups("")
             yield Definition(kind, name, expand(statement))
 
 
@@ -125,25 +193,39 @@ def definitions(*kinds: str) -> list[Definition]:
 
 
 def structure() -> str:
-    """Returns the statements that create the structure."""
-    return "\n".join(each.text for each in definitions(*STRUCTURE))
+    """Returns the statements that create the structure, with the grants that belong to it."""
+    return "\n".join(each.text for each in definitions(*STRUCTURE) + definitions("GRANT SELECT"))
 
 
-def routines(number: int) -> str:
+def routines(number: int, oldest_program: int) -> str:
     """Returns one statement that installs the routines, after this program's last migration has been recorded."""
+    privileges = _PRIVILEGES.format(
+        grants_on_added=_GRANTS_ON.format("added"),
+        grants_on_retired=_GRANTS_ON.format("retired"),
+        public=",".join(name for each in definitions("GRANT EXECUTE") for name in _NAME.findall(each.text)),
+        trigger_functions=",".join(each.name for each in definitions("FUNCTION") if "RETURNS trigger" in each.text),
+    )
     return _ROUTINES.format(
         number=number,
-        installed=INSTALLED,
-        functions="\n".join(each.replacement for each in definitions(*FUNCTIONS)),
+        oldest_program=oldest_program,
+        refused=REFUSED,
+        installed=_INSTALLED,
         views=_if_changed("VIEW"),
-        triggers_and_grants=_if_changed("TRIGGER", "GRANT"),
+        functions="\n".join(each.replacement for each in definitions(*FUNCTIONS)),
+        triggers=_if_changed("TRIGGER"),
+        retired="\n".join(each.text for each in definitions(*RETIRED)),
+        privileges=privileges,
         checksums=",".join(each.checksum for each in definitions(*TRACKED)),
     )
 
 
-def routines_checksum() -> str:
-    """Returns the checksum of all routines, which the last migration must state."""
-    return _checksum(" ".join(sorted(each.checksum for each in definitions(*FUNCTIONS, *TRACKED))))
+def tables_of_changed_triggers() -> str:
+    """Returns a query for the tables on which `routines` will replace or drop a trigger."""
+    return _CHANGED_TRIGGERS.format(
+        current=", ".join(f"('{each.table}', '{each.checksum}')" for each in definitions("TRIGGER")),
+        installed=_INSTALLED,
+        retired=",".join(each.name for each in definitions("DROP TRIGGER")),
+    )
 
 
 def _if_changed(*kinds: str) -> str:

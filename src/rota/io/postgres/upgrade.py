@@ -22,7 +22,7 @@ from rota.io.backoff import Backoff
 from rota.io.postgres import migration_sql as sql
 from rota.io.postgres import schema_source
 from rota.io.postgres.database import fill_in
-from rota.io.postgres.migration_sql import LAST_ARCHIVED, LOCK, REPLACED_FUNCTIONS, Index, Migration
+from rota.io.postgres.migration_sql import LOCK, Index, Migration
 
 LOCK_TIMEOUT_MS: Final = 250
 """The longest wait for a table lock. Other statements on that table queue behind the migration meanwhile."""
@@ -40,13 +40,6 @@ REPORT_S: Final = 5.0
 BUILD_START_S: Final = 10.0
 """How long the migration lock is held for an index build that has not reached the server yet."""
 BLOCKERS_SHOWN: Final = 3
-OLD_CALLS_S: Final = 5.0
-"""How long to wait for transactions that may still call a replaced function."""
-
-BUILD_BEFORE: Final = {17: 15, 18: 15}
-"""The migrations whose indexes are built before an earlier one. Migration 16 needs an index of 17 to find the failed
-jobs while it holds its locks, and release 0.1.0 can restart for as long as 15 is not applied.
-"""
 
 _LOCK_NOT_AVAILABLE: Final = "55P03"
 _DEADLOCK_DETECTED: Final = "40P01"
@@ -65,10 +58,6 @@ _BUILDERS: Final = """
     SELECT l.pid FROM pg_locks AS l JOIN pg_stat_activity AS a ON a.pid = l.pid
     WHERE l.relation = '{table}'::regclass AND l.mode = 'ShareUpdateExclusiveLock' AND a.usesysid IS NOT NULL
       AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())"""
-_TRANSACTIONS: Final = """
-    SELECT l.virtualxid FROM pg_locks AS l JOIN pg_stat_activity AS a ON a.pid = l.pid
-    WHERE l.locktype = 'virtualxid' AND l.granted AND a.datname = current_database() AND a.usesysid IS NOT NULL
-      AND a.pid <> pg_backend_pid()"""
 
 Report = Callable[[str], None]
 """Receives a line of progress."""
@@ -131,36 +120,35 @@ class Upgrade:
         self._build_wait_s = max(options.timeout_s, LOCK_TIMEOUT_MS / 1000)
         self._blockers = ""
 
-    async def run(self, *, last: int) -> None:
-        """Creates the schema, or applies its pending migrations. It stops at `last` if that is in the archive.
+    async def run(self, *, grants_to: int) -> None:
+        """Creates the schema, or applies all its pending migrations.
+
+        Args:
+            grants_to: The migration that the project's own history has reached. See `migration_sql.inherit_grants`.
 
         Raises:
             DatabaseError: Other transactions held up a step for too long. The earlier steps stay applied.
-            SchemaError: A live worker could not run on the result.
+            SchemaError: A live worker could not run on the result, or an object of the user needs a retired routine.
         """
-        goal = sql.goal(self._steps, last)
-        while (pending := await self._pending(self._work)) and pending[0].number <= goal:
-            if len(pending) < len(self._steps):
-                if goal > LAST_ARCHIVED:
-                    await self._refuse_old_workers(goal)
-                for step in pending:
-                    if BUILD_BEFORE.get(step.number, step.number) <= pending[0].number:
-                        for index in step.indexes:
-                            await self._retry(f"index {index.name}", self._build, step, index)
-                del pending[1:]
-            if await self._retry(pending[0].label, self._apply, pending, last):
-                self._options.applied(pending)
-        if not pending:
-            await self._work.execute(sql.inherit_grants(self._schema, last))
-            await self._drop_replaced_functions()
-
-    async def _refuse_old_workers(self, goal: int) -> None:
         try:
-            await self._work.execute(sql.refuse_old_workers(self._schema, goal))
+            while pending := await self._pending(self._work):
+                await self._advance(pending, grants_to)
         except Exception as error:
-            if _sqlstate(error) == sql.REFUSED:
+            if _sqlstate(error) == schema_source.REFUSED:
                 raise SchemaError(str(error).partition("\nCONTEXT:")[0]) from error
             raise
+        await self._work.execute(sql.inherit_grants(self._schema, grants_to))
+
+    async def _advance(self, pending: Sequence[Migration], grants_to: int) -> None:
+        """Creates a new schema, or applies the next migration to an existing one."""
+        step = pending[0]
+        if len(pending) < len(self._steps):
+            await self._work.execute(sql.refuse_old_workers(self._schema, self._steps))
+            for index in step.indexes:
+                await self._retry(f"index {index.name}", self._build, step, index)
+            pending = [step]
+        if await self._retry(step.label, self._apply, pending, grants_to):
+            self._options.applied(pending)
 
     async def _retry(self, what: str, attempt: Callable[..., Awaitable[bool]], *args: Any) -> bool:
         """Repeats an attempt, with backoff, until it is not blocked."""
@@ -181,7 +169,7 @@ class Upgrade:
             self._options.report(f"{what}: waiting for {cause}")
             await asyncio.sleep(min(backoff.next_s(), deadline - time.monotonic()))
 
-    async def _apply(self, what: str, steps: Sequence[Migration], last: int) -> bool:
+    async def _apply(self, what: str, steps: Sequence[Migration], grants_to: int) -> bool:
         """Applies one migration, or all to a new schema, in a transaction. Returns False if another process has."""
         try:
             pid = await self._begin_locked(self._work)
@@ -191,13 +179,13 @@ class Upgrade:
             texts, tables = await self._changes(steps)
             await self._work.execute(f"SELECT set_config(name, '0', true) {_TIMEOUTS}; SET LOCAL jit = off")
             statements = [
-                sql.begin(self._schema),
                 f"SET LOCAL lock_timeout = {VACUUM_LOCK_TIMEOUT_MS};",
                 *await self._vacuum_locks(tables),
                 f"SET LOCAL lock_timeout = {LOCK_TIMEOUT_MS};",
+                sql.begin(self._schema),
                 *texts,
-                sql.hand_over(self._schema, texts),
-                sql.inherit_grants(self._schema, last) if steps[-1] == self._steps[-1] else "",
+                sql.hand_over(self._schema, steps),
+                sql.inherit_grants(self._schema, grants_to) if steps[-1] == self._steps[-1] else "",
                 # One message, so that the locks are released even if this process freezes.
                 "COMMIT",
             ]
@@ -221,12 +209,11 @@ class Upgrade:
             return [sql.create(self._schema, steps), sql.routines(self._schema, steps)], []
         (step,) = steps
         built = [index for index in step.indexes if await self._is_valid(self._work, index)]
-        text = f"{step.for_upgrade(built)}\n;{sql.record(self._schema, step)}"
+        text = f"{step.for_upgrade(built)}\n;{sql.record(self._schema, step, self._steps)}"
         if step != self._steps[-1]:
             return [text], step.changed_tables
-        rows = await self._work.fetch(fill_in(f"SELECT unnest(({schema_source.INSTALLED}))", schema=self._schema))
-        installed = {checksum for (checksum,) in rows}
-        tables = [each.table for each in schema_source.definitions("TRIGGER") if each.checksum not in installed]
+        rows = await self._work.fetch(fill_in(schema_source.tables_of_changed_triggers(), schema=self._schema))
+        tables = [table for (table,) in rows]
         return [text, sql.routines(self._schema, self._steps)], step.changed_tables + tables
 
     async def _vacuum_locks(self, tables: Sequence[str]) -> list[str]:
@@ -236,32 +223,6 @@ class Upgrade:
             f"AND tablename = ANY ('{{{','.join(tables)}}}') ORDER BY 1"
         )
         return [f"LOCK TABLE {self._qualified(table)} IN SHARE UPDATE EXCLUSIVE MODE;" for (table,) in rows]
-
-    async def _drop_replaced_functions(self) -> None:
-        """Drops the functions that `Migration.for_upgrade` keeps, once the transactions that knew them have ended.
-
-        They are harmless, so if that takes long, or something depends on them, they are left to the next run.
-        """
-        rows = await self._work.fetch(
-            f"SELECT proname::text FROM pg_proc WHERE pronamespace = to_regnamespace('\"{self._schema}\"') "
-            f"AND proname IN {REPLACED_FUNCTIONS} AND pg_has_role(proowner, 'USAGE')"
-        )
-        if not rows:
-            return
-        names = ", ".join(self._qualified(name) for (name,) in rows)
-        deadline = time.monotonic() + OLD_CALLS_S
-        older = {row[0] for row in await self._work.fetch(_TRANSACTIONS)}
-        while older := older & {row[0] for row in await self._work.fetch(_TRANSACTIONS)}:
-            if time.monotonic() >= deadline:
-                self._options.report(
-                    f"keeping {names} for an open transaction; the next `{ROTA} migrate up` drops them"
-                )
-                return
-            await asyncio.sleep(POLL_S)
-        await self._work.execute(
-            f"DO $$ BEGIN DROP FUNCTION IF EXISTS {names}; "
-            "EXCEPTION WHEN dependent_objects_still_exist THEN NULL; END $$"
-        )
 
     async def _build(self, what: str, step: Migration, index: Index) -> bool:
         """Builds an index concurrently, unless it exists or its table is empty, and replaces an invalid one."""

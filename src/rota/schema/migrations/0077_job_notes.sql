@@ -1,5 +1,4 @@
 -- Payloads and results have notes, which say what their JSON cannot.
--- oldest program: 74
 
 ALTER TABLE :"schema".schedules ADD COLUMN payload_notes text;
 ALTER TABLE :"schema".open_jobs ADD COLUMN payload_notes text, ADD COLUMN received_notes text;

@@ -1,5 +1,4 @@
 -- Signals and messages have notes too. A migration of their own locks fewer tables at once.
--- oldest program: 74
 
 ALTER TABLE :"schema".pending_signals ADD COLUMN notes text;
 ALTER TABLE :"schema".pending_messages ADD COLUMN notes text;

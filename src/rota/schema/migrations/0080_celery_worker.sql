@@ -1,6 +1,4 @@
 -- Celery's own worker can prefetch jobs, and exchange commands and events.
--- oldest program: 74
--- routines: a48311b4c4
 
 ALTER TABLE :"schema".open_jobs ADD COLUMN prefetch_epoch bigint;
 

@@ -1,7 +1,4 @@
 -- Records the roles whose grants are complete, so that a revoked privilege stays revoked.
--- oldest program: 74
-
-ALTER TABLE :"schema".migrations ADD COLUMN checked_roles oid[];
 
 -- If a worker has ever registered, its start has completed the grants of all roles. The numbers are those of grant_rules.
 UPDATE :"schema".migrations SET checked_roles = ARRAY(

@@ -1,4 +1,3 @@
 -- Records that a step was called by a branch which a failure had not reached.
--- oldest program: 74
 
 ALTER TABLE :"schema".steps ADD COLUMN missed_turn bigint;

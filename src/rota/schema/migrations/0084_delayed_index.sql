@@ -1,5 +1,4 @@
 -- Finds the delayed Celery tasks that have become due.
--- oldest program: 74
 
 CREATE INDEX open_jobs_delayed ON :"schema".open_jobs (run_after)
     WHERE run_after > created_at AND execution_id IS NOT NULL AND state = 'queued' AND place = 'worker'

@@ -1,5 +1,4 @@
 -- Records what an idle worker can start, so that a notification can name its worker.
--- oldest program: 74
 
 ALTER TABLE :"schema".waiting
     ADD COLUMN queues text[],

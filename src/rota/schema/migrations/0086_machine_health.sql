@@ -1,5 +1,4 @@
 -- Records the failures of exec servers and runners.
--- oldest program: 74
 
 CREATE TABLE :"schema".machine_failures (
     work      text        NOT NULL,

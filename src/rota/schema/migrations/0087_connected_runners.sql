@@ -1,5 +1,4 @@
 -- Lists the connected runners, and stores the labels that a runner job requires or prefers.
--- oldest program: 74
 
 ALTER TABLE :"schema".runner_jobs
     ADD COLUMN required_labels text[] NOT NULL DEFAULT '{}',

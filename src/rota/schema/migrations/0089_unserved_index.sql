@@ -1,4 +1,3 @@
 -- Finds the sessions that no runner took.
--- oldest program: 74
 
 CREATE INDEX runner_jobs_unserved ON :"schema".runner_jobs (unserved_at) WHERE unserved_at IS NOT NULL;

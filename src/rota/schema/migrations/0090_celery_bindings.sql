@@ -1,5 +1,4 @@
 -- Stores the bindings of Celery's queues and the old brokers of its workers, and finds the expired results of rpc://.
--- oldest program: 74
 
 CREATE INDEX celery_messages_expiry ON :"schema".celery_messages (expires_at);
 

@@ -1,5 +1,4 @@
 -- Stores the facts that decide what a job keeps when it runs again.
--- oldest program: 74
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN progress_step integer,

@@ -1,4 +1,3 @@
 -- Finds the newer jobs with the replace key of a job that is retried.
--- oldest program: 74
 
 CREATE INDEX ended_jobs_replace_key ON :"schema".ended_jobs (replace_key, id) WHERE replace_key IS NOT NULL;

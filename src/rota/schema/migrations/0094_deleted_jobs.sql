@@ -1,6 +1,4 @@
 -- Lets retention delete the rows of a large job in parts.
--- oldest program: 74
--- routines: 1605fd7bac
 
 CREATE TABLE :"schema".deleted_jobs (
     job_id uuid NOT NULL,

@@ -1,6 +1,4 @@
 -- Lets a listing by age skip the ended jobs of other times.
--- oldest program: 74
--- routines: 93263ff232
 
 ALTER TABLE :"schema".rollup
     ADD COLUMN measured_before timestamptz NOT NULL DEFAULT '-infinity',

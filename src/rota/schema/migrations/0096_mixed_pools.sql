@@ -1,6 +1,4 @@
 -- Records what tells a failure of a machine from a failure of its input.
--- oldest program: 74
--- routines: a5bb96f98f
 
 ALTER TABLE :"schema".failing_machines ADD COLUMN refused_at timestamptz;
 ALTER TABLE :"schema".runner_jobs ADD COLUMN refusing_builds text[], ADD COLUMN rerun boolean, ADD COLUMN interrupted_op text;

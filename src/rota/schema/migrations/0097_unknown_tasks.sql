@@ -1,6 +1,4 @@
 -- Lets workers name the jobs that wait for a task which none of them has.
--- oldest program: 74
--- routines: 5a63ba84b7
 
 ALTER TABLE :"schema".celery_bindings ADD COLUMN old_broker text NOT NULL DEFAULT '';
 CREATE INDEX celery_bindings_current ON :"schema".celery_bindings (exchange) WHERE holder <> '' OR expires_at IS NULL;

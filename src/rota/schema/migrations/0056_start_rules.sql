@@ -1,0 +1,1 @@
+-- This migration changes no table. Its number is part of the history that databases and Django projects have recorded.
