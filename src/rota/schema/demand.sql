@@ -205,7 +205,7 @@ BEGIN
         FROM :"schema".servers AS s WHERE s.seen_at >= clock - interval '60 seconds' AND NOT s.draining;
         -- During a rollout, a worker of the old release may be the last to write declared_kinds.
         SELECT s.declared INTO declared FROM :"schema".servers AS s
-        WHERE s.seen_at >= clock - interval '60 seconds' AND NOT s.draining AND s.declared IS NOT NULL
+        WHERE s.seen_at >= clock - interval '60 seconds' AND NOT s.draining
         ORDER BY s.started_at DESC LIMIT 1;
     END IF;
 END
@@ -228,8 +228,7 @@ BEGIN
                     jsonb_build_object('fleet', v.fleet_limit, 'rate_count', v.rate_count, 'rate_s', v.rate_s))
          FROM :"schema".limit_overrides AS v WHERE v.kind = of_kind), '{}');
     roles := coalesce(
-        (SELECT array_agg(name) FROM jsonb_array_elements_text(declared -> of_kind -> 'roles') AS name),
-        stored.roles, (SELECT array_agg(name) FROM jsonb_array_elements_text(worker -> 'roles') AS name));
+        (SELECT array_agg(name) FROM jsonb_array_elements_text(declared -> of_kind -> 'roles') AS name), stored.roles);
     is_foreign := coalesce(NOT roles && (wanted || 'all'::text), false) AND wanted IS NOT NULL;
     -- More workers may not help a kind whose role is unknown, or which a live worker of its role does not run.
     in_doubt := worker IS NULL AND (

@@ -201,14 +201,6 @@ async def test_kinds_that_the_workers_do_not_run_do_not_add_workers(queue):
         assert queue.demand() == queue.demand("role => 'default'") == 25
 
 
-def test_the_limits_of_a_worker_that_declares_nothing_apply_while_it_is_live(queue):
-    queue.conn.execute("""
-        INSERT INTO rota.servers VALUES ('old:1:aa', 'old', 1, '0.1.0', 'api, media', '', '{"render": 4}', '{}', '{}',
-                                         false, now(), now() + interval '1 hour', '{"render": {"fleet": 6}}')""")
-    queue.add("render", 30)
-    assert [queue.demand(arguments) for arguments in ("", "role => 'media'", "role => 'default'")] == [6, 6, 0]
-
-
 @pytest.mark.ci
 async def test_expired_leases_deliveries_and_due_passes_wake_the_workers(queue):
     async with queue.program() as bench:
