@@ -157,7 +157,7 @@ GRANT SELECT ON :"schema".rollup_watermark, :"schema".sanitized_copy TO PUBLIC;
 GRANT SELECT ON :"schema".celery_bindings TO PUBLIC;
 
 -- Where new functions are private, a role whose grants name each function of an earlier release needs these too.
--- Give a new function a statement of its own: an upgrade repeats a changed one, which would undo a REVOKE.
+-- An upgrade grants only those that it adds, so that it undoes no REVOKE.
 GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left_dependency_changes,
     :"schema".share_job, :"schema".pausing_job, :"schema".pausing_jobs, :"schema".check_options, :"schema".deadline,
     :"schema".wake_queues, :"schema".extend_job, :"schema".check_after, :"schema".hold_after, :"schema".add_jobs,

@@ -1,7 +1,5 @@
--- Only the last release runs beside this one.
--- oldest program: 97
-
 -- Prices the runner jobs that were stored without a price, at the default rates that have applied to them.
+
 WITH requested AS (
     SELECT j.id, j.place, j.kind,
            least(coalesce(jsonb_path_query_first(
