@@ -14,6 +14,8 @@ from rota.io.postgres.migrate import Migration, _connected, migrations, require_
 from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, Finish, NewJob, Outcome, State
+from rota.version import PREVIOUS_PROGRAM, PREVIOUS_RELEASE
+from tests.old_schemas import install_release
 from tests.postgres_servers import Server, run_psql
 
 HOLDER = Holder("here:1:aa")
@@ -93,15 +95,13 @@ async def test_an_older_program_stops_at_a_newer_schema(dsn: str) -> None:
 
 
 @pytest.mark.ci
-async def test_an_older_schema_is_rejected_with_advice(dsn: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    await up(Target(dsn))
-    steps = migrations("rota")
-    monkeypatch.setattr(
-        "rota.io.postgres.migrate.migrations", lambda _schema: [*steps, Migration(9998, "moons", "SELECT 1")]
-    )
-    with pytest.raises(SchemaError, match=r"lacks 9998_moons. Run: rota migrate up"):
+async def test_an_older_schema_is_rejected_with_advice(dsn: str) -> None:
+    install_release(dsn, PREVIOUS_RELEASE)
+    pending = migrations("rota")[PREVIOUS_PROGRAM:]
+    names = ", ".join(step.label for step in pending)
+    with pytest.raises(SchemaError, match=f"lacks {names}. Run: rota migrate up"):
         await require_current(Target(dsn))
-    assert [step.name for step in await up(Target(dsn))] == ["moons"]
+    assert await up(Target(dsn)) == pending
     await require_current(Target(dsn))
 
 

@@ -105,7 +105,7 @@ async def test_no_statement_changes_its_result_when_columns_are_added(migrated_d
         found = {}
         for path in SOURCE.glob("**/io/sql/**/*.sql"):
             package = ".".join(path.parent.relative_to(SOURCE.parent).parts)
-            prepared = await conn.prepare(statement(package, path.stem, "rota"))
+            prepared = await conn.prepare(statement(package, path.name, "rota"))
             found[str(path.relative_to(SOURCE))] = prepared.get_attributes()
         return found
 

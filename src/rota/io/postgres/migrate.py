@@ -77,13 +77,21 @@ def migrations(schema: str) -> list[Migration]:
 @functools.lru_cache(maxsize=1)
 def _read_migrations(schema: str) -> Sequence[Migration]:
     """Reads the files. Django asks for them once for each of its own migrations."""
-    found = []
-    for entry in (schema_source.FOLDER / "migrations").iterdir():
-        match = re.fullmatch(r"(\d{4})_(\w+)\.sql", entry.name)
-        if match:
-            text = fill_in(entry.read_text(encoding="utf-8"), schema=schema)
-            found.append(Migration(int(match[1]), match[2], text))
-    return sorted(found, key=lambda step: step.number)
+    return [
+        Migration(number, label.partition("_")[2], fill_in(_text_of(label), schema=schema))
+        for number, label in _labels().items()
+    ]
+
+
+def _text_of(label: str) -> str:
+    return (schema_source.FOLDER / "migrations" / f"{label}.sql").read_text(encoding="utf-8")
+
+
+@functools.cache
+def _labels() -> dict[int, str]:
+    """Returns the labels of all migrations by their numbers, in order, without reading the files."""
+    names = sorted(entry.name for entry in (schema_source.FOLDER / "migrations").iterdir())
+    return {int(match[2]): match[1] for name in names if (match := re.fullmatch(r"((\d{4})_\w+)\.sql", name))}
 
 
 def statements(schema: str, *, first: int = 1, grants_to: int | None = None, is_new: bool = False) -> list[str]:
@@ -186,7 +194,9 @@ def table_names() -> tuple[str, ...]:
 async def require_current(target: Target) -> None:
     """Raises `SchemaError` unless this program can run on the database's schema, and completes outdated grants."""
     async with _connected(target) as conn:
-        applied, missing = await _status(conn, target)
+        applied = await _require_support(conn, target, program=max(_labels()))
+        done = {step.number for step in applied}
+        missing = [label for number, label in _labels().items() if number not in done]
         if not missing:
             await complete_grants(conn, target.schema)
     if not applied:
@@ -194,7 +204,7 @@ async def require_current(target: Target) -> None:
             f"The schema {target.schema!r} in {target.shown} does not exist yet. {target.migration_advice}"
         )
     if missing:
-        names = ", ".join(step.label for step in missing)
+        names = ", ".join(missing)
         raise SchemaError(f"The schema {target.schema!r} in {target.shown} lacks {names}. {target.migration_advice}")
 
 
@@ -228,9 +238,8 @@ def newer(applied: Sequence[Applied], schema: str) -> list[Applied]:
 
 
 async def _status(conn: Connection, target: Target) -> tuple[list[Applied], list[Migration]]:
-    await _require_supported_server(conn, target)
-    applied, steps = await _applied(conn, target), migrations(target.schema)
-    _require_support(applied, steps[-1].number, target)
+    steps = migrations(target.schema)
+    applied = await _require_support(conn, target, program=steps[-1].number)
     done = {step.number for step in applied}
     return applied, [step for step in steps if step.number not in done]
 
@@ -291,7 +300,10 @@ async def _applied(conn: Connection, target: Target) -> list[Applied]:
     return [Applied(*row) for row in rows]
 
 
-def _require_support(applied: Sequence[Applied], program: int, target: Target) -> None:
+async def _require_support(conn: Connection, target: Target, *, program: int) -> list[Applied]:
+    """Returns the applied migrations, unless the server is unsupported or the schema is too new for this program."""
+    await _require_supported_server(conn, target)
+    applied = await _applied(conn, target)
     strictest = max(applied, key=lambda step: step.oldest_program, default=None)
     if strictest is not None and strictest.oldest_program > program:
         raise SchemaError(
@@ -299,3 +311,4 @@ def _require_support(applied: Sequence[Applied], program: int, target: Target) -
             f"(by Rota {strictest.by}), which needs a program with migration {strictest.oldest_program:04}. "
             f"This is Rota {__version__}, whose last migration is {program:04}. Run the newer Rota."
         )
+    return applied
