@@ -18,7 +18,7 @@ class ReferenceRows(MemoryRows):
         self._muted: dict[Holder, tuple[frozenset[str], datetime]] = {}
         self._loads: dict[Holder, tuple[Sequence[str], bool]] = {}
 
-    def subscribe(self, holder, *, kinds, seconds, no_slot, has_jobs):
+    def wait(self, holder, *, kinds, seconds, no_slot=(), has_jobs=False):
         """Registers a worker, so that enqueueing one of `kinds` adds a notice. Returns the number of them.
 
         All workers serve all queues.
@@ -47,10 +47,6 @@ class ReferenceRows(MemoryRows):
             free = [one for one in holders if kind not in self._loads[one][0]]
             free.sort(key=lambda one: (self._loads[one][1], self._random.random()))
             self.notices.append(json.dumps([kind, free[:jobs], [] if sender else free[jobs : jobs + 1]]))
-
-    def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
-        """Registers a worker that runs nothing."""
-        return self.subscribe(holder, kinds=kinds, seconds=seconds, no_slot=(), has_jobs=False)
 
     def mute(self, holder: Holder, *, kinds: Collection[str], seconds: float) -> set[str]:
         """Sets the kinds that a registered worker polls for, which add no notice. Returns those that it has got."""

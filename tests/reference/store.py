@@ -38,7 +38,6 @@ class ReferenceStore(MemoryStore):
 
         self.notices = rows.notices
         self.wait = rows.wait
-        self._subscribe = rows.subscribe
         self._may_prefetch = rows.may_prefetch
         self.mute = rows.mute
         self.needs_polling = rows.needs_polling

@@ -73,7 +73,7 @@ class ClaimDriver:
                     self._call("claim_shared", requests, **options)
             case events.Subscribe(kinds, no_slot, has_jobs):
                 load = {"no_slot": no_slot, "has_jobs": has_jobs}
-                self._call("_subscribe", self.holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S, **load)
+                self._call("wait", self.holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S, **load)
             case events.CheckPrefetch():
                 self._call("_may_prefetch", self.holder)
             case events.Disown():

@@ -260,7 +260,7 @@ class Fleet:
         self.workers = [Worker(self, number) for number in range(random.choice((1, 1, 2, 3, 5)))]
         self.unseen_s = UNSEEN_S
         if random.random() < 0.2:
-            self.world.database._subscribe("dead", kinds=self.kinds, seconds=30, no_slot=(), has_jobs=False)
+            self.world.database.wait("dead", kinds=self.kinds, seconds=30, no_slot=(), has_jobs=False)
             # Until the standby steps in, the other workers do not know of a job that was offered to this one.
             self.unseen_s = IDLE_S
         self.world.watchers.append(self._executed)

@@ -15,7 +15,7 @@ __all__ = ["sleepy"]
 
 async def subscribe(bench, holder, *queues, no_slot=(), has_jobs=False):
     store = Store(bench.store.database, served=Served(queues or None, ()))
-    await store._subscribe(holder, kinds=["kind"], seconds=NEVER_S, no_slot=no_slot, has_jobs=has_jobs)
+    await store.wait(holder, kinds=["kind"], seconds=NEVER_S, no_slot=no_slot, has_jobs=has_jobs)
     return store
 
 

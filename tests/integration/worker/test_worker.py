@@ -552,7 +552,7 @@ async def test_a_manual_retry_wakes_a_sleeping_worker(sleepy: Bench) -> None:
 
 async def test_no_job_is_missed_while_a_worker_falls_asleep(sleepy: Bench, monkeypatch) -> None:
     """A job that is committed between its last claim and its subscription sends no notification."""
-    subscribe, jobs = Store._subscribe, []
+    subscribe, jobs = Store.wait, []
 
     @sleepy.app.job
     async def kind() -> None: ...
@@ -563,7 +563,7 @@ async def test_no_job_is_missed_while_a_worker_falls_asleep(sleepy: Bench, monke
             jobs.append(await sleepy.app.enqueue(kind))
         return await subscribe(self, *args, **options)
 
-    monkeypatch.setattr(Store, "_subscribe", enqueue_then_subscribe)
+    monkeypatch.setattr(Store, "wait", enqueue_then_subscribe)
     async with working(sleepy.app):
         await until(lambda: jobs, what="the enqueue")
         await sleepy.ends(jobs[0].id, within_s=SOON_S)

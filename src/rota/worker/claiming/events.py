@@ -33,7 +33,7 @@ class Claim(Struct, frozen=True):
 
 
 class Subscribe(Struct, frozen=True):
-    """Ask for notifications of exactly these kinds. The fields are those of `Store._subscribe`."""
+    """Ask for notifications of exactly these kinds. The fields are those of `Store.wait`."""
 
     kinds: frozenset[str]
     no_slot: frozenset[str] = frozenset()

@@ -79,17 +79,19 @@ class WakeUps(StorePart):
         """Gives Celery's delayed tasks that are due the place of their send. Returns the kind of each."""
         return [row["kind"] for row in await self._sql.fetch("place_delayed.sql", limit=limit)]
 
-    async def wait(self, holder: Holder, *, kinds: Sequence[str], seconds: float) -> int:
-        """Registers an idle worker, so that enqueueing one of `kinds` notifies. Returns the number of idle workers."""
-        return await self._subscribe(holder, kinds=kinds, seconds=seconds, no_slot=(), has_jobs=False)
-
-    async def _subscribe(
-        self, holder: Holder, *, kinds: Sequence[str], seconds: float, no_slot: Sequence[str], has_jobs: bool
+    async def wait(
+        self,
+        holder: Holder,
+        *,
+        kinds: Sequence[str],
+        seconds: float,
+        no_slot: Sequence[str] = (),
+        has_jobs: bool = False,
     ) -> int:
-        """Like `wait`, for a worker that notifications can name.
+        """Registers a worker, so that enqueueing one of `kinds` notifies. Returns the number of registered workers.
 
         Args:
-            no_slot: The kinds for which it cannot be named.
+            no_slot: The kinds for which a notification cannot name it.
             has_jobs: Whether workers that run nothing are named first.
         """
         (row,) = await self._sql.fetch(

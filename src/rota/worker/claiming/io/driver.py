@@ -161,7 +161,7 @@ class ClaimLoop:
             case events.CheckPrefetch():
                 return await store._may_prefetch(holder)
             case events.Subscribe(kinds, no_slot, has_jobs) if kinds:
-                self.planner.muting.workers = await store._subscribe(
+                self.planner.muting.workers = await store.wait(
                     holder, kinds=sorted(kinds), seconds=SUBSCRIPTION_S, no_slot=sorted(no_slot), has_jobs=has_jobs
                 )
             case events.Subscribe():
