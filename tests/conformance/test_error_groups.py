@@ -75,7 +75,7 @@ async def write(queue, conn, leases, failures):
         Finish(lease, Outcome.FAILED, error="no", failure=one) for lease, one in zip(leases, failures, strict=True)
     ]
     statements = queue_statements(queue.inner.database)
-    await statements.fetch("finish.sql", *finish_parameters(finishes, holder=HOLDER), conn=conn)
+    await statements.fetch("finish.sql", **finish_parameters(finishes, holder=HOLDER), conn=conn)
 
 
 async def test_tries_count_for_their_own_cause_and_a_failed_job_for_its_last(queue):

@@ -35,8 +35,7 @@ ARGUMENTS = {
     "admit": "NULL",
     "expire": "NULL",
     "renew": LEASES | {"lease_s": "{floats}", "progress": "{nulls}::jsonb[]"},
-    "finish": "{ids}, {ones}, NULL, {nulls}::text[], {nulls}::jsonb[], NULL, NULL, NULL, 'nobody', "
-    "NULL, NULL, NULL, NULL, NULL, NULL, NULL",
+    "finish": LEASES | {"errors": "{nulls}", "results": "{nulls}::jsonb[]"},
     "finish_one": f"{ID % 1}, 1, 'done', NULL, NULL, NULL, false, NULL, NULL, 'nobody', NULL",
     "hold": "{ids}, {ones}, 'nobody'",
     "hold_one": f"{ID % 1}, 1, 'nobody'",

@@ -1,6 +1,6 @@
 """Converts the queue's objects to statement parameters, and result rows back to objects.
 
-Parameters are in the order given in each statement's header. This module does no I/O.
+A tuple of parameters is in the order of its statement's header. This module does no I/O.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,6 +23,8 @@ STATES: Final = {state.value: state for state in State}
 _SCOPES: Final = {None: None} | {scope.value: scope for scope in Scope}
 _AFTER_TIMEOUT: Final = slice(NewJob.__struct_fields__.index("timeout_s") + 1, None)
 _UNSET: Final = structs.astuple(NewJob(""))[_AFTER_TIMEOUT]
+_NO_FAILURES: Final = frozendict(error_classes=None, causes=None, tracebacks=None)
+_NO_RERUNS: Final = frozendict(progress_steps=None, failed_steps=None, undo_jobs=None)
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
 
@@ -96,40 +98,41 @@ def has_outcome_already(error: Exception) -> bool:
     return "tries_pkey" in str(error).partition("\n")[0]
 
 
-def many_finishes(finishes: Sequence[Finish], *, holder: Holder | None, now: datetime | None = None) -> tuple[Any, ...]:
-    """Returns the parameters of finish_each.sql, which are the first ones of finish.sql."""
-    return (
-        [finish.lease.job_id for finish in finishes],
-        [finish.lease.epoch for finish in finishes],
-        null_if_all([finish.outcome for finish in finishes], Outcome.DONE),
-        null_if_all([finish.error for finish in finishes], None),
-        null_if_all([finish.result for finish in finishes], None),
-        null_if_all([finish.progress for finish in finishes], None),
-        now,
-        null_if_all([finish.how for finish in finishes], None),
-        holder,
-    )
+def many_finishes(finishes: Sequence[Finish], *, holder: Holder | None, now: datetime | None = None) -> dict[str, Any]:
+    """Returns the parameters of finish_each.sql, which finish.sql has too."""
+    return {
+        "ids": [finish.lease.job_id for finish in finishes],
+        "epochs": [finish.lease.epoch for finish in finishes],
+        "outcomes": null_if_all([finish.outcome for finish in finishes], Outcome.DONE),
+        "errors": null_if_all([finish.error for finish in finishes], None),
+        "results": null_if_all([finish.result for finish in finishes], None),
+        "progress": null_if_all([finish.progress for finish in finishes], None),
+        "how": null_if_all([finish.how for finish in finishes], None),
+        "holder": holder,
+        "now": now,
+    }
 
 
 def finish_parameters(
     finishes: Sequence[Finish], *, holder: Holder | None, now: datetime | None = None
-) -> tuple[Any, ...]:
+) -> dict[str, Any]:
     """Returns the parameters of finish.sql."""
     columns = many_finishes(finishes, holder=holder, now=now)
-    all_done = columns[2] is None
-    failures = failure_columns([] if all_done else [failure_to_store(finish) for finish in finishes])
-    others = (None, None, None) if all_done else _rerun_columns(finishes)
-    return (*columns, *failures, notes_column(columns[4] or ()), *others)
+    columns["result_notes"] = notes_column(columns["results"] or ())
+    if columns["outcomes"] is None:
+        return {**columns, **_NO_FAILURES, **_NO_RERUNS}
+    failures = failure_columns([failure_to_store(finish) for finish in finishes])
+    return {**columns, **failures, **_rerun_columns(finishes)}
 
 
-def _rerun_columns(finishes: Sequence[Finish]) -> tuple[list[Any] | None, ...]:
+def _rerun_columns(finishes: Sequence[Finish]) -> dict[str, Any]:
     """Returns what only a manual retry reads. A PostgreSQL array cannot have arrays of different lengths."""
     undo_jobs = [",".join(map(str, finish.undo_jobs)) or None for finish in finishes]
-    return (
-        null_if_all([finish.progress_step for finish in finishes], None),
-        null_if_all([finish.failed_step for finish in finishes], None),
-        null_if_all(undo_jobs, None),
-    )
+    return {
+        "progress_steps": null_if_all([finish.progress_step for finish in finishes], None),
+        "failed_steps": null_if_all([finish.failed_step for finish in finishes], None),
+        "undo_jobs": null_if_all(undo_jobs, None),
+    }
 
 
 def notes_column(texts: Sequence[str | None]) -> list[str | None] | None:
@@ -137,15 +140,15 @@ def notes_column(texts: Sequence[str | None]) -> list[str | None] | None:
     return list(map(notes_of, texts)) if NotedJson in map(type, texts) else None
 
 
-def failure_columns(failures: Sequence[Failure | None]) -> tuple[list[str | None] | None, ...]:
+def failure_columns(failures: Sequence[Failure | None]) -> Mapping[str, Any]:
     """Returns the error classes, causes and tracebacks of tries, or three nulls if none of them failed."""
     if not any(failures):
-        return None, None, None
-    return (
-        [None if failure is None else failure.error_class for failure in failures],
-        [None if failure is None else failure.cause for failure in failures],
-        [None if failure is None else failure.traceback for failure in failures],
-    )
+        return _NO_FAILURES
+    return {
+        "error_classes": [None if failure is None else failure.error_class for failure in failures],
+        "causes": [None if failure is None else failure.cause for failure in failures],
+        "tracebacks": [None if failure is None else failure.traceback for failure in failures],
+    }
 
 
 def are_bare_successes(finishes: Iterable[Finish]) -> bool:

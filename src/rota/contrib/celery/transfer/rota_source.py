@@ -93,8 +93,8 @@ class RotaSource(Source):
             rows = await sql.fetch("transfer_take.sql", job_id, name, conn=conn)
             for row in rows:
                 await asyncio.to_thread(self._send, row, name, send)
-                args = finish_parameters([receiving.moved(Lease(row["id"], row["lease_epoch"]))], holder=None)
-                await queue_statements(sql.database).fetch("finish.sql", *args, conn=conn)
+                named = finish_parameters([receiving.moved(Lease(row["id"], row["lease_epoch"]))], holder=None)
+                await queue_statements(sql.database).fetch("finish.sql", **named, conn=conn)
         return bool(rows)
 
     def _send(self, row: Any, name: str, send: Send) -> None:

@@ -290,11 +290,11 @@ class Claims(StorePart):
                 success_results=[],
                 conn=conn,
             )
-            await self._sql.fetch("finish.sql", *finish_parameters([], holder=self.holder), conn=conn)
+            await self._sql.fetch("finish.sql", **finish_parameters([], holder=self.holder), conn=conn)
             await self._sql.fetch("succeed.sql", [], holder, None, conn=conn)
             # The procedure plans its two statements when it first reaches them. A nonexistent job reaches both.
             nonexistent = Finish(Lease(JobId(UUID(int=0)), 1), Outcome.DONE)
-            await self._sql.fetch("finish_each.sql", *many_finishes([nonexistent], holder=holder), conn=conn)
+            await self._sql.fetch("finish_each.sql", **many_finishes([nonexistent], holder=holder), conn=conn)
 
     async def count_leases(self, kinds: Collection[str]) -> set[str]:
         """Counts the running jobs of these kinds against their limits, even those that were claimed without a limit.

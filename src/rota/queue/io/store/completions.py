@@ -166,7 +166,9 @@ class Completions(Enqueueing, Fleet):
     async def _finish(
         self, finishes: Sequence[Finish], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
-        return await self._sql.fetch("finish.sql", *finish_parameters(finishes, holder=self.holder, now=now), conn=conn)
+        return await self._sql.fetch(
+            "finish.sql", **finish_parameters(finishes, holder=self.holder, now=now), conn=conn
+        )
 
     async def _finish_with_follow_ups(self, finishes: Sequence[Finish], *, now: datetime | None) -> dict[JobId, State]:
         """Writes completions and their follow-up jobs in one transaction.
@@ -255,7 +257,7 @@ class Completions(Enqueueing, Fleet):
                 written |= await self._states_after_closing(rows, now=now)
             return written
         (result,) = await self._sql.fetch(
-            "finish_each.sql", *many_finishes(finishes, holder=self.holder, now=now), conn=conn
+            "finish_each.sql", **many_finishes(finishes, holder=self.holder, now=now), conn=conn
         )
         await self._close_batches(result["batches"], now=now)
         refused = result["refused"] or ()
@@ -321,7 +323,6 @@ class Completions(Enqueueing, Fleet):
     async def _release(
         self, batch: Sequence[Requeue], *, now: datetime | None, conn: Connection | None = None
     ) -> list[Any]:
-        error_classes, causes, tracebacks = failure_columns([entry.failure for entry in batch])
         parameters: dict[str, Any] = {
             "ids": [entry.lease.job_id for entry in batch],
             "epochs": [entry.lease.epoch for entry in batch],
@@ -330,9 +331,7 @@ class Completions(Enqueueing, Fleet):
             "counted": null_if_all([entry.counted for entry in batch], False),
             "afresh": null_if_all([entry.afresh for entry in batch], False),
             "waits_for": null_if_all([json.dumps(one.waits_for) if one.waits_for else None for one in batch], None),
-            "error_classes": error_classes,
-            "causes": causes,
-            "tracebacks": tracebacks,
+            **failure_columns([entry.failure for entry in batch]),
             "is_first": null_if_all([entry.is_first for entry in batch], False),
             "waits_s": [entry.wait_s for entry in batch],
             "reasons": [entry.reason for entry in batch],
