@@ -3,7 +3,6 @@
 -- It reads only the jobs that did not succeed, and locks only those that it converts. No worker waits for them, because
 -- retention skips a locked job. A second run changes nothing.
 -- Django's loaddata repeats this file for the jobs that it restores, whose ids are in the setting rota.restored_jobs.
--- oldest program: 97
 
 DO $convert$
 DECLARE
