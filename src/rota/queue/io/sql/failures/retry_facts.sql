@@ -45,7 +45,7 @@ FROM unnest(CAST(CAST($1 AS text[]) AS uuid[])) AS given(id)
 CROSS JOIN LATERAL (
     SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, progress, progress_step, again_progress,
            dedupe_key, dedupe_scope, order_key, replace_key, finished_at, ended_with_dependency, expires_at, expires_s
-    FROM :"schema".ended_jobs AS j WHERE j.id = given.id
+    FROM (:job_by_id(ended_jobs, given.id)) AS j
     UNION ALL
     SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, progress, progress_step, again_progress,
            dedupe_key, dedupe_scope, order_key, NULL, NULL, false, NULL, NULL
