@@ -10,7 +10,7 @@ from bench.upgrade.deployment import LAST_RELEASE, RELEASES, ROTA, Deployment
 from bench.upgrade.program import SLOW_EVERY
 from tests.compat.deployment import source_of
 from tests.integration.celery_apps.rig import Shop
-from tests.integration.programs import WAIT_S, run
+from tests.integration.programs import run
 
 pytestmark = pytest.mark.ci
 
@@ -96,5 +96,5 @@ def test_a_worker_of_the_release_before_the_last_stops_the_upgrade_and_does_not_
         worker.stop()
         site.start("migrate", *ROTA, "migrate", "up", old=False).wait()
         restarted = site.start("restarted", *ROTA, "worker", "program:app", old=True)
-        assert restarted.popen.wait(WAIT_S) != 0
-        assert "is newer than this program" in restarted.err.read_text()
+        site.wait_until(lambda: "is newer than this program" in restarted.err.read_text(), "the worker is refused")
+        assert site.value("SELECT count(*) FROM rota.servers") == 0
