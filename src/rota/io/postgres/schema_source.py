@@ -84,8 +84,10 @@ _PRIVILEGES: Final = """DECLARE
     retired pg_proc;
     given record;
 BEGIN
+    -- A function that has stopped running as its owner counts as new.
     FOR added IN
-        SELECT * FROM pg_proc WHERE pronamespace = namespace AND oid NOT IN (SELECT e.oid FROM unnest(earlier) AS e)
+        SELECT * FROM pg_proc AS p WHERE p.pronamespace = namespace
+          AND NOT EXISTS (SELECT FROM unnest(earlier) AS e WHERE e.oid = p.oid AND (p.prosecdef OR NOT e.prosecdef))
     LOOP
         SELECT * INTO retired FROM unnest(earlier) AS e
         WHERE e.proname = added.proname AND NOT EXISTS (SELECT FROM pg_proc AS p WHERE p.oid = e.oid);
