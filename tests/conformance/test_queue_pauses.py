@@ -18,7 +18,7 @@ QUEUE = PauseScope.QUEUE
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
 async def _roles(queue):
     declared = {"work": DeclaredKind(["media", "video"], {}), "mail": DeclaredKind(["default"], {})}
-    server = Server(HOLDER, "here", 1, "1", "all", "digest", kinds={}, passes={})
+    server = Server(HOLDER, "here", 1, "1", "all", kinds={}, passes={})
     await queue.call("serve", server, running={}, declared=declared, now=queue.now)
 
 

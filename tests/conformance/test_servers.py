@@ -16,7 +16,6 @@ HERE = Server(
     1,
     "1.2.3",
     "all",
-    "digest",
     kinds={"work": 4, "more": 1},
     passes={"nightly": Declared("cron 0 3 * * * UTC", 10), "hourly": Declared("every 3600 s", 0, 5.0)},
     limits={"work": {"fleet": 9, "tenant": 2, "fair": True, "rate_count": 5, "rate_s": 60.0}},

@@ -79,7 +79,7 @@ class Jobs:
         return await run.suspend("approval")
 
     async def serve(self, *kinds):
-        server = Server(HOLDER, "web", 1, "1", "all", "d", kinds=dict.fromkeys(kinds, 1), passes={}, limits={})
+        server = Server(HOLDER, "web", 1, "1", "all", kinds=dict.fromkeys(kinds, 1), passes={}, limits={})
         await self.store.serve(server, running={}, draining=False)
 
     async def row(self, job_id):

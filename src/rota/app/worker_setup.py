@@ -82,7 +82,6 @@ def new_worker(
             metering=metering,
             role=", ".join(roles_of(settings)),
             served=app._served(),
-            settings_digest=settings_module.digest(settings),
             settings=shared_values(settings),
             uncompared_settings=tuple(sorted(app._uncompared_settings)),
             passes=app._passes,

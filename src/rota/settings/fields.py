@@ -9,7 +9,6 @@ from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, Literal
-lazy import hashlib
 
 from rota.errors import SettingsError
 from rota.formats import dsn as dsns
@@ -983,16 +982,7 @@ PER_SERVER: Final = frozenset(
         *(name for name in CHECKS if name.startswith(("runner_", "gateway_", "console_", "credits_"))),
     }
 )  # fmt: skip
-"""The settings that may differ between the servers of one database, and that `digest` therefore leaves out."""
-
-
-def digest(settings: Settings) -> str:
-    """Returns a short hash of the settings that affect how jobs run, to detect servers that disagree on them."""
-    shared = {name: getattr(settings, name) for name in Settings.__dataclass_fields__ if name not in PER_SERVER}
-    canonical = repr(
-        sorted((name, sorted(value.items()) if isinstance(value, Mapping) else value) for name, value in shared.items())
-    )
-    return hashlib.sha256(canonical.encode()).hexdigest()[:12]
+"""The settings that may differ between the servers of one database, and that `shared_values` therefore leaves out."""
 
 
 def secrets_of(settings: Settings) -> set[str]:

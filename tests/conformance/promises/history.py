@@ -134,7 +134,7 @@ class History:
     async def register(self):
         limits = {kind: one.as_dict() for kind, one in KINDS.items()}
         server = Server(
-            HOLDER, "here", 1, "1", ", ".join(self.oracle.served), "", dict.fromkeys(KINDS, 99), {}, limits=limits
+            HOLDER, "here", 1, "1", ", ".join(self.oracle.served), dict.fromkeys(KINDS, 99), {}, limits=limits
         )
         declared = {kind: DeclaredKind(["default"], one) for kind, one in limits.items()}
         await self.call("serve", server, running={}, declared=declared)

@@ -37,7 +37,7 @@ class Shop:
 
     async def serve(self, name: str = "web-1", *, draining: bool = False, limits: Any = None, **kinds: int) -> Holder:
         holder = Holder(f"{name}:1:aa")
-        server = Server(holder, name, 1, "1", "all", "d", kinds=kinds or {"film": 2}, passes={}, limits=limits or {})
+        server = Server(holder, name, 1, "1", "all", kinds=kinds or {"film": 2}, passes={}, limits=limits or {})
         await self.store.serve(server, running={}, draining=draining)
         return holder
 

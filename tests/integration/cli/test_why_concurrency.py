@@ -18,7 +18,7 @@ FACTS = ServerFacts(concurrency=4, concurrency_kinds=("film", "mail", "sync"))
 
 async def busy(shop, name="web-1", *, limits=LIMITS, facts=FACTS, **running):
     holder = Holder(f"{name}:1:aa")
-    await shop.store.serve(Server(holder, name, 1, "1", "all", "d", limits, {}), running=running, facts=facts)
+    await shop.store.serve(Server(holder, name, 1, "1", "all", limits, {}), running=running, facts=facts)
     for kind, count in running.items():
         for _ in range(count):
             await shop.add(kind, tenant="other", priority=1000)

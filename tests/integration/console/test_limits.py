@@ -161,9 +161,7 @@ async def test_invalid_limits_and_the_users_of_a_tenant_are_refused(site):
 @pytest.mark.ci
 async def test_the_page_sets_and_resets_limits(site):
     database = await site.app._database()
-    worker = Server(
-        "web:1:a", "web", 1, "1.0", "all", "", kinds={"narrow": 10}, passes={}, limits={"narrow": {"fleet": 1}}
-    )
+    worker = Server("web:1:a", "web", 1, "1.0", "all", kinds={"narrow": 10}, passes={}, limits={"narrow": {"fleet": 1}})
     await Store(database).serve(worker, running={})
     page = await site.page("/limits?kind=narrow", "operator")
     await page.get_by_label("at once on all workers").fill("5")

@@ -47,7 +47,7 @@ async def register(store, workers):
     await store.database.fetch("WITH workers AS (DELETE FROM rota.servers) DELETE FROM rota.declared_kinds")
     for number, (queues, program, state) in enumerate(workers):
         kinds = {} if state == "restricted" else dict.fromkeys(program, 1)
-        server = Server(Holder(f"w{number}"), "host", number, "1", queues, "", kinds=kinds, passes={})
+        server = Server(Holder(f"w{number}"), "host", number, "1", queues, kinds=kinds, passes={})
         declared = {kind: DeclaredKind([queue], {}) for kind, queue in program.items()}
         await store.serve(server, running={}, draining=state == "draining", declared=declared)
         if state == "gone":

@@ -23,7 +23,7 @@ def register(queue, kinds, *, holder="web:1:aa", role="all", **facts):
     psycopg.RawCursor(queue.conn).execute(
         queue_sql("serve.sql", "rota"),
         arguments(
-            "serve.sql", holder=holder, host="web", pid=1, version="", role=role, settings_digest="",
+            "serve.sql", holder=holder, host="web", pid=1, version="", role=role,
             kinds=json.dumps(kinds), running="{}", passes="{}", draining=False, limits="{}", stale_s=600,
             facts=json.dumps(facts), declared=json.dumps(declared), uncompared_settings=[],
         ),

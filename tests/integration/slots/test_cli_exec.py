@@ -60,7 +60,7 @@ async def served(dsn: str, **services: str) -> AsyncIterator[Store]:
     """Yields a store in which a worker has reported the service that each kind needs."""
     database = Database(Target(dsn), size=1)
     shares = {kind: KindShare((service,), (service,), 3) for kind, service in services.items()}
-    worker = Server(Holder("web:1:aa"), "web", 1, "1", "all", "d", kinds=dict.fromkeys(services, 9), passes={})
+    worker = Server(Holder("web:1:aa"), "web", 1, "1", "all", kinds=dict.fromkeys(services, 9), passes={})
     store = Store(database)
     await store.serve(worker, running={}, facts=ServerFacts(exec=ExecCapacity(1, shares)))
     yield store

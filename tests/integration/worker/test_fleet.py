@@ -29,7 +29,7 @@ from tests.integration.worker.test_worker import Bench, bench, made_bench, until
 __all__ = ["bench"]
 
 WAIT_S = 60.0
-DEAD_SERVER = Server(Holder("gone:1:aa"), "gone", 1, "1", "all", "d", kinds={}, passes={})
+DEAD_SERVER = Server(Holder("gone:1:aa"), "gone", 1, "1", "all", kinds={}, passes={})
 
 
 @asynccontextmanager

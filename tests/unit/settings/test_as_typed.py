@@ -5,7 +5,8 @@ import pytest
 from rota.errors import SettingsError
 from rota.runners.agent.io.identity import Identity, new_key, read_identity, write_identity
 from rota.runners.handshake import credential_digest
-from rota.settings import SECRET, Settings, digest, load, secrets_of
+from rota.settings import SECRET, Settings, load, secrets_of
+from rota.settings.shared import shared_values
 from rota.slots.server.config import read_exec_config
 
 URL = "postgresql://app:hunter2@db/shop"
@@ -95,7 +96,7 @@ def test_the_database_is_rota_dsn_then_database_url_then_the_pg_variables(loaded
 
 def test_a_fallback_database_is_secret_and_does_not_count_as_a_setting(loaded):
     found = loaded(DATABASE_URL=URL)
-    assert found.dsn is None and digest(found) == digest(Settings())
+    assert found.dsn is None and shared_values(found) == shared_values(Settings())
     assert "hunter2" in secrets_of(found) and "hunter2" not in repr(found)
     assert "hun ter" in secrets_of(Settings(dsn="host=db password='hun ter'"))
 

@@ -3,8 +3,9 @@
 import pytest
 
 from rota.errors import SettingsError
-from rota.settings import Settings, digest, load, secrets_of
+from rota.settings import Settings, load, secrets_of
 from rota.settings.databases import check_distinct, check_name, database_name, selected
+from rota.settings.shared import shared_values
 
 EU, US = "postgresql://app:hunter2@eu/shop", "postgresql://app:hunter2@us/shop"
 TOML = f'[databases]\nus = "{US}"\neu = "{EU}"\n'
@@ -73,7 +74,7 @@ def test_addresses_are_secret_and_may_differ_between_servers(loaded):
     settings = loaded(ROTA_DATABASE="eu")
     assert "hunter2" not in repr(settings)
     assert "hunter2" in secrets_of(settings)
-    assert digest(settings) == digest(Settings())
+    assert shared_values(settings) == shared_values(Settings())
 
 
 @pytest.mark.parametrize(

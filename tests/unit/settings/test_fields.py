@@ -5,8 +5,9 @@ from dataclasses import FrozenInstanceError, fields, replace
 import pytest
 
 from rota.errors import SettingsError
-from rota.settings import Settings, digest, limit_variable
+from rota.settings import Settings, limit_variable
 from rota.settings.fields import is_set, limit_of, secrets_of, unknown_limits
+from rota.settings.shared import shared_values
 
 SECRET = "postgresql://app:hunter2@db/shop"
 
@@ -35,7 +36,7 @@ def test_a_missing_database_is_reported_with_how_to_set_one() -> None:
     assert replace(Settings(), dsn=SECRET).require_dsn() == SECRET
 
 
-def test_servers_with_equal_settings_have_an_equal_digest() -> None:
+def test_servers_with_equal_settings_share_the_same_values() -> None:
     plain = Settings(dsn="postgresql://a/b", limits={"a": 1, "b": 2})
     for own in (
         {"dsn": "postgresql://c/d"},
@@ -43,9 +44,9 @@ def test_servers_with_equal_settings_have_an_equal_digest() -> None:
         {"log_level": "debug"},
         {"limits": {"b": 2, "a": 1}},
     ):
-        assert digest(replace(plain, **own)) == digest(plain)
+        assert shared_values(replace(plain, **own)) == shared_values(plain)
     for other in ({"lease_s": 60.0}, {"limits": {"a": 1}}, {"keep_days": 1.0}, {"roles": {"api": ("a",)}}):
-        assert digest(replace(plain, **other)) != digest(plain)
+        assert shared_values(replace(plain, **other)) != shared_values(plain)
 
 
 def test_a_value_that_equals_the_default_still_counts_as_set():

@@ -38,11 +38,10 @@ class Server:
         holder: The unique name of this start of the process.
         version: The version of Rota.
         role: The configured roles, such as `all` or `api, builds`.
-        settings_digest: A hash that is equal for workers with equal settings.
         kinds: The kinds that it runs, each with its concurrency limit.
         passes: All passes of its application, including those of other roles.
         limits: The fleet-wide limits of its kinds: `fleet`, `tenant`, `fair`, `rate_count` and `rate_s`.
-        settings: The settings behind `settings_digest` that are not at their default. None before Rota 0.3.0.
+        settings: The settings that all workers should share, unless they are at their default.
         uncompared_settings: The settings and tables that Rota has chosen for this worker, or that do not apply to it.
     """
 
@@ -51,11 +50,10 @@ class Server:
     pid: int
     version: str
     role: str
-    settings_digest: str
     kinds: Mapping[str, int]
     passes: Mapping[str, Declared]
     limits: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, kw_only=True)
-    settings: Mapping[str, str] | None = field(default=None, kw_only=True)
+    settings: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     uncompared_settings: tuple[str, ...] = field(default=(), kw_only=True)
 
 

@@ -130,7 +130,7 @@ def _silent_workers(fleet: FleetHealth) -> Iterator[Check]:
 def _settings(live: Sequence[ServerRow]) -> Iterator[Check]:
     names: set[str] = set()
     for server in live:
-        names.update(server.settings or {})
+        names.update(server.settings)
     differences = []
     for name in sorted(names):
         table = name.partition(".")[0]  # A worker that leaves out `roles` also leaves out `roles.api`.
@@ -149,7 +149,7 @@ def _settings(live: Sequence[ServerRow]) -> Iterator[Check]:
 
 
 def _value_of(name: str, server: ServerRow) -> str:
-    return (server.settings or {}).get(name, "the default")
+    return server.settings.get(name, "the default")
 
 
 def _some(holders: Sequence[str]) -> str:

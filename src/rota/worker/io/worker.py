@@ -150,8 +150,7 @@ class WorkerOptions:
     metering: StatsRecorder | None = None
     """Records metrics. Without it, nothing is recorded."""
     role: str = ALL_ROLES
-    settings_digest: str = ""
-    settings: Mapping[str, str] | None = None
+    settings: Mapping[str, str] = field(default_factory=dict)
     uncompared_settings: tuple[str, ...] = ()
     passes: Mapping[str, Declared] = field(default_factory=dict)
     """All of the application's passes (periodic tasks), including those that only other workers run."""
@@ -245,7 +244,6 @@ class Worker:
             os.getpid(),
             __version__,
             self._options.role,
-            self._options.settings_digest,
             kinds={name: handler.kind.limit for name, handler in handlers.items() if handler.kind.limit},
             passes=self._options.passes,
             settings=self._options.settings,

@@ -13,7 +13,7 @@ from tests.unit.console.models.rows import NOW, ago
 def worker(*, live=True, draining=False, **facts):
     limits, running = {"scan": 2, "mail": 10, "sms": 10}, {"mail": 3, "scan": 1}
     row = ServerRow(
-        "w1", "host", 7, "1.0", "all", "", limits, {}, running, draining, ago(60), NOW, live, facts=ServerFacts(**facts)
+        "w1", "host", 7, "1.0", "all", limits, {}, running, draining, ago(60), NOW, live, facts=ServerFacts(**facts)
     )
     return worker_info(row)
 

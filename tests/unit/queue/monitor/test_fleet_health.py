@@ -11,7 +11,7 @@ from rota.queue.fleet.servers import OrphanKind, ServerRow
 from rota.queue.monitor.fleet_health import FleetHealth, examine_fleet
 from rota.queue.monitor.health import Check, Level
 from rota.queue.pause import Pause, PauseScope
-from rota.settings import Settings, digest
+from rota.settings import Settings
 from rota.settings.shared import shared_values
 
 NOW = datetime(2026, 12, 1, 12, 0, tzinfo=UTC)
@@ -27,7 +27,6 @@ ONE = ServerRow(
     1,
     "1.0",
     "all",
-    "aaaa",
     {"film": 4},
     {},
     running={},
@@ -89,8 +88,7 @@ def test_without_any_worker_the_kinds_are_not_reported_individually() -> None:
 
 def differences(*settings: Settings) -> list[str]:
     servers = [
-        replace(ONE, holder=Holder(f"w{number}"), settings_digest=digest(one), settings=shared_values(one))
-        for number, one in enumerate(settings)
+        replace(ONE, holder=Holder(f"w{number}"), settings=shared_values(one)) for number, one in enumerate(settings)
     ]
     return [check.words.removeprefix("workers have different settings: ") for check in findings(servers=servers)]
 

@@ -47,7 +47,6 @@ class Fleet(StorePart):
             pid=server.pid,
             version=server.version,
             role=server.role,
-            settings_digest=server.settings_digest,
             kinds=json.dumps(dict(server.kinds)),
             running=json.dumps(dict(running)),
             passes=json.dumps({name: asdict(declared) for name, declared in server.passes.items()}),
@@ -57,7 +56,7 @@ class Fleet(StorePart):
             facts=encode_facts(facts or NO_FACTS),
             declared=json.dumps({name: asdict(kind) for name, kind in (declared or {}).items()}),
             now=now,
-            settings=None if server.settings is None else json.dumps(dict(server.settings)),
+            settings=json.dumps(dict(server.settings)),
             uncompared_settings=list(server.uncompared_settings),
         )
         seen_at: datetime = rows[0]["seen_at"]
@@ -179,7 +178,7 @@ def _server_from_row(row: Mapping[str, Any]) -> ServerRow:
     values["holder"] = Holder(values["holder"])
     for name in ("kinds", "running", "limits"):
         values[name] = json.loads(values[name])
-    values["settings"] = json.loads(values["settings"] or "null")
+    values["settings"] = json.loads(values["settings"] or "{}")
     values["uncompared_settings"] = tuple(values["uncompared_settings"] or ())
     values["facts"] = decode_facts(values["facts"])
     expiries = json.loads(values.pop("pass_expiries") or "{}")

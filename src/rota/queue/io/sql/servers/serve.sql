@@ -1,9 +1,9 @@
 -- Registers a worker with its kinds and running jobs, at its start and then every 15 seconds. Also deletes the stale
 -- rows of workers that exited without unregistering.
--- Parameters: $holder text, $host text, $pid integer, $version text, $role text, $settings_digest text, $kinds jsonb
+-- Parameters: $holder text, $host text, $pid integer, $version text, $role text, $kinds jsonb
 --   (with their limits), $running jsonb, $passes jsonb, $draining boolean, $limits jsonb (the fleet-wide ones, by
 --   kind), $facts jsonb (see rota.queue.fleet.capacity_report), $declared jsonb (all kinds of its program; a trigger
---   copies them to declared_kinds), $settings jsonb or null (the shared ones), $uncompared_settings text[].
+--   copies them to declared_kinds), $settings jsonb (the shared ones), $uncompared_settings text[].
 --   $stale_s float8 (how long a row is kept without a refresh), $now timestamptz or null.
 -- Rows: one: seen_at timestamptz, the database's clock.
 -- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED; if $declared is new, its rows of
@@ -23,9 +23,9 @@ WITH clock AS MATERIALIZED (
     DELETE FROM :"schema".servers AS s WHERE s.holder = ANY (ARRAY(SELECT stale.holder FROM stale))
 )
 INSERT INTO :"schema".servers AS s
-    (holder, host, pid, version, role, settings_digest, kinds, running, passes, draining, limits, facts, declared,
+    (holder, host, pid, version, role, kinds, running, passes, draining, limits, facts, declared,
      settings, uncompared_settings, pass_expiries, program, started_at, seen_at)
-SELECT $holder, $host, $pid, $version, $role, $settings_digest, $kinds::jsonb, $running::jsonb, passes.plain, $draining,
+SELECT $holder, $host, $pid, $version, $role, $kinds::jsonb, $running::jsonb, passes.plain, $draining,
        $limits::jsonb, $facts::jsonb, $declared::jsonb, $settings::jsonb, $uncompared_settings::text[], passes.expiries,
        :program, clock.now, clock.now
 FROM clock CROSS JOIN passes
