@@ -2,10 +2,11 @@
 
 import pytest
 
-from rota.queue.crashes import CRASHES_MAX, NOT_REPEATED, SOLO_CRASHES_MAX
+from rota.queue.crashes import NOT_REPEATED
 from rota.queue.history.tries import TryEnd
 from rota.queue.job import Outcome, State, queued_key
 from tests.conformance.queues import LEASE_S, Queue
+from tests.reference.leases import CRASHES_MAX, SOLO_CRASHES_MAX
 
 
 async def crash(queue: Queue, **options) -> list[State]:

@@ -12,7 +12,7 @@ from msgspec import structs
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
-from rota.queue.crashes import CRASHES_MAX, INTERRUPTED, NOT_REPEATED, SOLO_CRASHES_MAX
+from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
 from rota.queue.failures import Failure
 from rota.queue.fleet.liveness import CLOCK_AHEAD_S
 from rota.queue.history.tries import TryEnd
@@ -33,6 +33,10 @@ from rota.queue.memory.leases import PREFETCH_MARK, MemoryLeases, is_before, lea
 from rota.queue.memory.rows import after
 from rota.worker.claiming.capacity import at_least
 
+SOLO_CRASHES_MAX: Final = 3
+"""A job is to blame once this many workers have died while it ran *solo*, as their only suspect."""
+CRASHES_MAX: Final = 100
+"""The bound for a job that kills workers before they can run it apart."""
 LAST_TRY: Final = "The lease ran out on the last try"
 LEASE_EXPIRED: Final = Failure("LeaseExpired")
 

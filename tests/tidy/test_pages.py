@@ -113,7 +113,8 @@ def test_commands_exist():
         return True
 
     pattern = re.compile(r"(?:`|^(?:\$ )?)rota((?: [a-z][a-z-]*)+)", flags=re.MULTILINE)
-    named = {words.strip() for page in PAGES for words in pattern.findall(page.read_text())}
+    pages = [page for page in PAGES if page.name != "CHANGELOG.md"]  # It names removed commands.
+    named = {words.strip() for page in pages for words in pattern.findall(page.read_text())}
     named -= {"heart", "job", "warden", "wake-up"}  # values of application_name
     assert {"top", "migrate up", "jobs list"} <= named
     assert_none("Unknown commands", [f"rota {words}" for words in sorted(named) if not exists(words.split())])

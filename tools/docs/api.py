@@ -28,8 +28,15 @@ OPTION_TABLES: Final = {
     "StepOptions": "[step options](#step-options)",
 }
 """The TypedDicts whose keys are described in a table of their own."""
-MADE_BY_ROTA: Final = {"rota.Worker"}
+MADE_BY_ROTA: Final = {
+    "BlockingConnection", "Context", "CurrentStep", "Jobs", "Memory", "Objects", "Schedules", "Suspended", "SyncApp",
+    "Task", "Webhooks", "Worker",
+}  # fmt: skip
 """The classes whose constructor is internal."""
+CALLED_BY_ROTA: Final = {
+    "Answers.room", "Answers.standing", "Answers.stop", "Answers.tally", "Answers.watch", "Objects.stop",
+}  # fmt: skip
+"""The methods that only implement one of Rota's internal protocols."""
 
 
 def entry(path: str) -> Iterator[str]:
@@ -66,7 +73,7 @@ def _namespace(path: str, title: str, definition: Definition) -> Iterator[str]:
     found = members(definition)
     public = {name: member for name, member in found.items() if not name.startswith("_")}
     methods = {name: member for name, member in public.items() if _is_method(member.node)}
-    constructor = None if path in MADE_BY_ROTA else found.get("__init__")
+    constructor = None if title in MADE_BY_ROTA else found.get("__init__")
     if isinstance(definition.node, ast.ClassDef):
         yield _code(_class_header(definition, constructor))
     yield _prose(definition.description)
@@ -79,7 +86,7 @@ def _namespace(path: str, title: str, definition: Definition) -> Iterator[str]:
     elif isinstance(definition.node, ast.ClassDef):
         yield _attributes(path, definition, {name: one for name, one in public.items() if name not in methods})
     for name, method in methods.items():
-        if method.docstring:
+        if method.docstring and f"{title}.{name}" not in CALLED_BY_ROTA:
             yield f"{_anchor(f'{path}.{name}')}\n\n#### `{title}.{name}`"
             yield from _function(method)
 

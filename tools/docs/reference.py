@@ -277,7 +277,7 @@ def _parameters(command: Any) -> list[tuple[str, str]]:
         if getattr(parameter, "hidden", False):
             continue
         if parameter.param_type_name == "argument":
-            usage = parameter.metavar or parameter.name.upper()
+            usage = parameter.metavar if parameter.required else f"[{parameter.metavar}]"
         else:
             names = ", ".join([*parameter.opts, *parameter.secondary_opts])
             usage = names if parameter.is_flag else f"{names} {parameter.metavar or 'VALUE'}"

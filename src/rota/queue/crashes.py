@@ -18,11 +18,6 @@ from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob
 
-SOLO_CRASHES_MAX: Final = 3
-"""A job is to blame once this many workers have died while it ran *solo*, as their only suspect."""
-CRASHES_MAX: Final = 100
-"""The bound for a job that kills workers before they can run it apart."""
-
 INTERRUPTED: Final = Failure("Interrupted")
 NOT_REPEATED: Final = "The job was interrupted after it had started, and at_most_once forbids another run"
 

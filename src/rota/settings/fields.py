@@ -377,9 +377,12 @@ class Settings:
         "Spare pool slots that the scaling signal requests beyond the waiting and running jobs.",
     )
     gateway_min_agent: str | None = _setting(
-        None, checks.text, GATEWAY, "The oldest runner version that is given jobs. If unset, it is 0.4.0 for Rota's runners, and other "
+        None,
+        checks.text,
+        GATEWAY,
+        "The oldest runner version that is given jobs. If unset, it is 0.4.0 for Rota's runners, and other "
         "implementations have no minimum. That default does not rise with each release, because customers update "
-        "their runners rarely."
+        "their runners rarely.",
     )
     gateway_hellos_per_s: float = _setting(
         500.0,

@@ -13,7 +13,6 @@ from rota.objects.io.from_settings import store_of
 from rota.objects.io.s3_client import Request, S3Client
 from rota.objects.io.s3_upload import PART_BYTES
 from rota.runners.gateway.io.devices import Devices
-from tests.compat.deployment import source_of
 from tests.integration.objects.faulty_proxy import error, proxy_to, serving
 from tests.integration.objects.minimal_s3 import MinimalS3
 from tests.integration.objects.test_cloud_stores import object_lock, session_on, settings_of

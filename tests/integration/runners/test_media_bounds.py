@@ -303,9 +303,7 @@ async def test_progress_never_decreases_and_stays_in_range(tmp_path: Path) -> No
     )
     program.chmod(0o755)
     sandbox = await asyncio.to_thread(detect_sandbox, program)
-    tools = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program), Sandbox(sandbox.python, sandbox.launcher)
-    )
+    tools = ToolRunner(Tools(ffmpeg=program, ffprobe=program), Sandbox(sandbox.python, sandbox.launcher))
     (tmp_path / "session").mkdir()
     harness = Harness(tmp_path / "session", tools)
     (harness.folder / "in.mp4").write_bytes(BRAND)

@@ -257,9 +257,7 @@ async def test_large_stderr_output_never_blocks_ffmpeg(tmp_path: Path, harness: 
     program.chmod(0o755)
     harness.put("in.mp4", b"\0\0\0\x18ftypmp42")
     layers = detect_sandbox(program)
-    runner = ToolRunner(
-        Tools(ffmpeg=program, ffprobe=program), Sandbox(layers.python, layers.launcher)
-    )
+    runner = ToolRunner(Tools(ffmpeg=program, ffprobe=program), Sandbox(layers.python, layers.launcher))
     harness.tools = runner
     try:
         reply = await harness.run_op("ffmpeg", argv=["-i", "in.mp4", "o.mp4"], timeoutSec=60, timeout_s=60)

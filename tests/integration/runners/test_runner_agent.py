@@ -1,7 +1,7 @@
 """A complete runner in this process against a scripted gateway, over real sockets: its messages and its cleanup."""
 
-import base64
 import asyncio
+import base64
 import contextlib
 import shutil
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,7 @@
 """A runner's connection to its gateway, over real sockets: TLS, proxies, liveness, closing, and secrets in logs."""
 
-import base64
 import asyncio
+import base64
 import contextlib
 import json
 import logging

@@ -3,9 +3,7 @@
 import base64
 
 import msgspec
-import msgspec
 import pytest
-from rota.runners import handshake
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from rota.runners import handshake, timestamps

@@ -147,12 +147,17 @@ class Definition:
     Attributes:
         kind: The type of the object that it creates, or else its first words, such as `DROP TRIGGER`.
         name: The name of the object that it creates or drops, or empty.
-        text: Its SQL, with the fragments expanded and without the comment above it.
+        source: Its SQL as written, without the comment above it.
     """
 
     kind: str
     name: str
-    text: str
+    source: str
+
+    @property
+    def text(self) -> str:
+        """Its SQL with the fragments expanded."""
+        return expand(self.source)
 
     @property
     def checksum(self) -> str:
@@ -180,7 +185,7 @@ def parse(text: str) -> Iterator[Definition]:
             start = _CREATE.match(statement) or _OTHER.match(statement)
             assert start, f"a subject file cannot contain {statement[:60]}"
             kind, name = start.groups("")
-            yield Definition(kind, name, expand(statement))
+            yield Definition(kind, name, statement)
 
 
 @functools.cache

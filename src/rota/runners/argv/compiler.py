@@ -10,7 +10,6 @@ import itertools
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Literal
 
 from rota.errors import ArgvNotAllowed
 from rota.runners.argv.advice import for_codec

@@ -12,7 +12,7 @@ HEADER_BYTES_MAX: Final = 8 * 1024 * 1024
 """The limits of an archive in one piece, as `applyChanges` takes it and a journal stores it."""
 PARTED_ARCHIVE_BYTES_MAX: Final = 1024**4
 PARTED_HEADER_BYTES_MAX: Final = 128 * 1024 * 1024
-"""The limits of one that `saveChanges` uploads in parts. The header has room for all paths that a runner can compare."""
+"""The limits of one that `saveChanges` uploads in parts. The header has room for all paths that a runner compares."""
 PATH_BYTES_MAX: Final = 4096
 
 Kind = Literal["delete", "dir", "file", "symlink", "hardlink", "fifo", "attributes"]

@@ -8,10 +8,10 @@ from rota.io.postgres.database import Database
 from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.conditions import WAITING_MAX, BlockedKey, UnservedQueue, examine_conditions
-from rota.queue.monitor.facts import EndFacts, KeyUse
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import awaited_key
+lazy from rota.queue.monitor.facts import EndFacts, KeyUse
 lazy from rota.queue.monitor.health import Check
 
 NAMED_MAX: Final = 3

@@ -163,11 +163,7 @@ class JournalledCommand:
         while offset < size:
             n, saved = await self._save(offset, output) if offset else first
             try:
-                if (
-                    saved.archive is None
-                    or saved.total_bytes != size
-                    or not 0 < saved.archive.bytes <= size - offset
-                ):
+                if saved.archive is None or saved.total_bytes != size or not 0 < saved.archive.bytes <= size - offset:
                     raise self._invalid("its parts do not add up")
                 claimed = Transferred(saved.archive.bytes, saved.archive.sha256.lower())
                 part = Upload(n, f"the changes of {self.name}", ARCHIVE_BYTES_MAX, claimed)

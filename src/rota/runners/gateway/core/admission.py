@@ -200,7 +200,15 @@ class Admission:
                 workspace_refusal=conn.workspace_refusal,
             ),
         )
-        self._out.emit(events.Seen(conn.number, identity, conn.capabilities, workspace_refusal=conn.workspace_refusal, required_version=conn.required_version))
+        self._out.emit(
+            events.Seen(
+                conn.number,
+                identity,
+                conn.capabilities,
+                workspace_refusal=conn.workspace_refusal,
+                required_version=conn.required_version,
+            )
+        )
         for lease in _listed_leases(conn):
             live = conn.jobs.get(lease.job_id)
             if live is None or live.job.lease != lease:

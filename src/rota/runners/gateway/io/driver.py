@@ -294,7 +294,12 @@ class GatewayDriver(Driver[events.Event]):
             event_name = "runner left" if capabilities is None else "runner connected"
             log.info(event_name, runner_id=runner_id, reason=item.reason)
             if capabilities is not None and item.required_version is not None:
-                log.warning("runner is too old for jobs", runner_id=runner_id, version=capabilities.agent_version, required=item.required_version)
+                log.warning(
+                    "runner is too old for jobs",
+                    runner_id=runner_id,
+                    version=capabilities.agent_version,
+                    required=item.required_version,
+                )
             refusal = item.workspace_refusal
             if refusal is not None:
                 log.warning("runner gets no workspace jobs", runner_id=runner_id, reason=refusal)

@@ -125,10 +125,7 @@ def _tools_from_package(cache_dir: Path) -> Tools | None:
     for folder in map(Path, folders):
         ffmpeg, ffprobe = (folder / f"{tool}-{names[0]}-{names[1]}{_SUFFIX}" for tool in ("ffmpeg", "ffprobe"))
         if ffmpeg.is_file() and ffprobe.is_file():
-            return Tools(
-                ffmpeg=_make_executable(ffmpeg, cache_dir),
-                ffprobe=_make_executable(ffprobe, cache_dir)
-            )
+            return Tools(ffmpeg=_make_executable(ffmpeg, cache_dir), ffprobe=_make_executable(ffprobe, cache_dir))
     return None
 
 

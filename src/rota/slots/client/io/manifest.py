@@ -21,7 +21,7 @@ ATTRIBUTE: Final = "user.rota.owners"
 
 
 class _Note(Struct, frozen=True):
-    """`service` applies only to the manifest that has `digest`, because a manifest may be rewritten without its note."""
+    """`service` applies only to the manifest with `digest`, because a manifest may be rewritten without its note."""
 
     digest: str = ""
     service: str | None = None

@@ -1,10 +1,9 @@
 """The timeouts, draining and closing of a gateway's connections."""
 
-from tests.unit.runners.gateway.core.harness import messages_of
 from rota.runners import messages
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.connections import HELLO_S
-from tests.unit.runners.gateway.core.harness import CAPABILITIES, DESKTOP, JOB, POOL, Harness, closes, of
+from tests.unit.runners.gateway.core.harness import CAPABILITIES, DESKTOP, JOB, POOL, Harness, closes, messages_of, of
 
 
 def test_a_missing_or_second_hello_closes_the_connection() -> None:

@@ -118,9 +118,7 @@ def test_an_invalid_setting_is_an_error_even_if_ffmpeg_is_on_path(
 def test_the_package_is_used_without_importing_it(no_tools: Path) -> None:
     folder = a_package(no_tools)
 
-    assert find_tools() == Tools(
-        ffmpeg=folder / "ffmpeg-linux-x64", ffprobe=folder / "ffprobe-linux-x64"
-    )
+    assert find_tools() == Tools(ffmpeg=folder / "ffmpeg-linux-x64", ffprobe=folder / "ffprobe-linux-x64")
 
 
 def test_ffmpeg_on_path_without_ffprobe_is_not_used(

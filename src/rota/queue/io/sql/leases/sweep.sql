@@ -67,6 +67,7 @@ WITH clock AS MATERIALIZED (
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
                 WHEN o.excused OR counted.used < coalesce(o.max_tries, 1) THEN NULL
+                -- Three workers have died with it as their only suspect, or it kills them before they can run it apart.
                 WHEN counted.solo_total >= 3 OR counted.total >= 100
                   OR (o.max_tries = 1 AND o.kind = ANY ($strict::text[]))
                   -- Its worker had no other job: none is still leased, and none has been swept before this one.
