@@ -46,7 +46,7 @@ class Used:
     database_s: float
     wal_bytes: int
 
-    def __sub__(self, earlier: "Used") -> "Used":
+    def __sub__(self, earlier: Used) -> Used:
         """Returns what was used since an earlier reading."""
         return Used(
             self.wall_s - earlier.wall_s,

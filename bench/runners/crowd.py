@@ -201,7 +201,7 @@ class Runner:
             self._crowd.stats.heartbeats += 1
             self._send("heartbeat", {"freeSlots": 1 - len(self.held), "running": self._running()})
 
-    def _dialled(self, task: "asyncio.Task[Any]") -> None:
+    def _dialled(self, task: asyncio.Task[Any]) -> None:
         self._crowd.dialling.discard(task)
         if not task.cancelled() and task.exception() is not None:
             self._on_close(-1)

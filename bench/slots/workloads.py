@@ -197,7 +197,7 @@ def _nginx(folder: Path, count: int) -> Iterator[int]:
         process.wait()
 
 
-def _wait_for(port: int, process: "subprocess.Popen[bytes]") -> None:
+def _wait_for(port: int, process: subprocess.Popen[bytes]) -> None:
     for _ in range(500):
         if process.poll() is not None:
             raise NotMeasured("nginx exited during startup")

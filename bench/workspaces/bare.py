@@ -40,7 +40,7 @@ class Podman:
         return cls(runtime, container_limits(settings), deployment.folder)
 
     @asynccontextmanager
-    async def container(self) -> AsyncIterator["Container"]:
+    async def container(self) -> AsyncIterator[Container]:
         """Provides a container that is not started yet, and removes it afterwards."""
         container = Container(self, f"rota-bench-{uuid4().hex}", Path(tempfile.mkdtemp(dir=self.parent)))
         if self.runtime.owner is not None:

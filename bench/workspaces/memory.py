@@ -27,7 +27,7 @@ SOURCE: Final = "inputs/data.bin"
 OUTPUT: Final = "outputs/data.bin"
 
 
-async def measure(deployment: "Deployment", name: str, size_mib: int) -> list[Sample]:
+async def measure(deployment: Deployment, name: str, size_mib: int) -> list[Sample]:
     """Stages and publishes a file of this size, renames it with a command, and streams it from a later block."""
 
     async def content() -> AsyncIterator[bytes]:

@@ -18,7 +18,7 @@ async def measure(address: str, times: int) -> float:
     """Returns the median latency of `times` requests, in milliseconds."""
     requester, responder = await nats.connect(address), await nats.connect(address)
 
-    async def answer(message: "nats.aio.msg.Msg") -> None:
+    async def answer(message: nats.aio.msg.Msg) -> None:
         await message.respond(message.data)
 
     await responder.subscribe("runner.1", cb=answer)

@@ -145,41 +145,41 @@ class App(Declarations):
     # The clients, each created on first use
 
     @lazy_attribute
-    def _router(self) -> "Router":
+    def _router(self) -> Router:
         return Router(lambda: self.settings, decode=self._registry.decode_result, start_wait=start_connection_wait)
 
     @lazy_attribute
-    def _database_backend(self) -> "DatabaseBackend":
+    def _database_backend(self) -> DatabaseBackend:
         return self._router.unnamed.backend
 
     @lazy_attribute
-    def _compute(self) -> "ComputeClients":
+    def _compute(self) -> ComputeClients:
         return ComputeClients(lambda: self.settings, lambda: self._compute_policy)
 
     @cached_property
-    def jobs(self) -> "Jobs":
+    def jobs(self) -> Jobs:
         """Lists, counts, retries and cancels jobs by a filter: `await app.jobs.list(...)`."""
         return Jobs(self)
 
     @cached_property
-    def objects(self) -> "Objects":
+    def objects(self) -> Objects:
         """Uploads and downloads files of the object store: `await app.objects.put(...)`."""
         return Objects(lambda: self.settings)
 
     @cached_property
-    def schedules(self) -> "Schedules":
+    def schedules(self) -> Schedules:
         """Manages the schedules that are stored in the database: `await app.schedules.set(...)`."""
         return Schedules(self)
 
     @cached_property
-    def webhooks(self) -> "Webhooks":
+    def webhooks(self) -> Webhooks:
         """Manages webhook targets and emits events: `await app.webhooks.emit(...)`."""
         return Webhooks(self._database, lambda: self.settings, of_tenant=lambda t: self._at_home(t).webhooks)
 
     # Commands on exec servers
 
     @property
-    def _exec_servers(self) -> "ExecServers":
+    def _exec_servers(self) -> ExecServers:
         """The client for the exec servers, in the running event loop. It connects on first use.
 
         Raises:
@@ -187,7 +187,7 @@ class App(Declarations):
         """
         return self._compute.exec_servers.get()
 
-    def use_exec_servers(self, servers: "ExecServers | None") -> "ExecServers | None":
+    def use_exec_servers(self, servers: ExecServers | None) -> ExecServers | None:
         """Replaces the client for the exec servers, for example with a fake in tests.
 
         Args:
@@ -199,14 +199,14 @@ class App(Declarations):
         return self._compute.exec_servers.replace(servers)
 
     def exec(
-        self, service: str, args: "Args" = (), *, stdin: "Stdin | None" = None, **options: "Unpack[Options]"
-    ) -> "AbstractAsyncContextManager[Run]":
+        self, service: str, args: Args = (), *, stdin: Stdin | None = None, **options: Unpack[Options]
+    ) -> AbstractAsyncContextManager[Run]:
         """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
         return self._exec_servers.exec(call_of(service, args, stdin, **options))
 
     async def run(
-        self, service: str, args: "Args" = (), *, input: "Stdin | None" = None, **options: "Unpack[Options]"
-    ) -> "Completed":
+        self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
+    ) -> Completed:
         """Runs a command on an exec server and collects its output in memory, outside any job.
 
         The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
@@ -216,7 +216,7 @@ class App(Declarations):
     # Sessions on runners
 
     @property
-    def _sessions(self) -> "Sessions":
+    def _sessions(self) -> Sessions:
         """The client that opens sessions on runners, in the running event loop. It connects to the gateway on first
         use.
 
@@ -240,7 +240,7 @@ class App(Declarations):
         self._compute_policy = function
         return function
 
-    def use_sessions(self, sessions: "Sessions | None") -> "Sessions | None":
+    def use_sessions(self, sessions: Sessions | None) -> Sessions | None:
         """Replaces the client that opens sessions, for example with a fake in tests.
 
         Args:
@@ -255,11 +255,11 @@ class App(Declarations):
         self,
         job_type: str,
         *,
-        target: "RunnerTarget | None" = None,
+        target: RunnerTarget | None = None,
         tenant: str | None = None,
         execution_id: str | None = None,
-        **options: "Unpack[SessionOptions]",
-    ) -> "AbstractAsyncContextManager[Session]":
+        **options: Unpack[SessionOptions],
+    ) -> AbstractAsyncContextManager[Session]:
         """Opens a session on a runner, outside any job.
 
         No job supervises this session: if the program dies, the session ends when its idle timeout passes, or after 30
@@ -283,12 +283,12 @@ class App(Declarations):
         project: str | None = None,
         template: str = "canvas",
         template_version: str | None = None,
-        target: "RunnerTarget | None" = None,
+        target: RunnerTarget | None = None,
         tenant: str | None = None,
         execution_id: str | None = None,
         keep_journal: bool = False,
-        **options: "Unpack[WorkspaceOptions]",
-    ) -> "AbstractAsyncContextManager[Workspace]":
+        **options: Unpack[WorkspaceOptions],
+    ) -> AbstractAsyncContextManager[Workspace]:
         """Opens a workspace on a runner, outside any job. As with `session`, no job supervises it.
 
         Args:
@@ -323,7 +323,7 @@ class App(Declarations):
     # The queue: one database, one of several, or a replacement in tests
 
     @property
-    def target(self) -> "Target":
+    def target(self) -> Target:
         """The database that this app connects to. Reading this property starts an embedded database.
 
         Raises:
@@ -332,7 +332,7 @@ class App(Declarations):
         """
         return self._client.target()
 
-    async def _database(self) -> "Database":
+    async def _database(self) -> Database:
         """Returns the app's connection pool for the running event loop, and opens it on first use.
 
         Raises:
@@ -344,26 +344,26 @@ class App(Declarations):
         return await self._client.pool()
 
     @property
-    def _client(self) -> "DatabaseClient":
+    def _client(self) -> DatabaseClient:
         return self._router.client(self._router.name_for())
 
     @property
-    def _backend(self) -> "Backend":
+    def _backend(self) -> Backend:
         if self._replacement is not None:
             return self._replacement
         return self._router if self.settings.databases or self._router.database_of else self._database_backend
 
     @property
-    def _sender(self) -> "Backend":
+    def _sender(self) -> Backend:
         """The backend for signals, messages and wakes, whose job may be in a framework's open transaction."""
         join = framework.current.join_transaction
         return self._backend if join is None or self._replacement is not None else join(self._backend)
 
-    async def _store(self) -> "Store":
+    async def _store(self) -> Store:
         """Returns the job store, for commands and tests."""
         return Store(await self._database())
 
-    def _use_queue(self, desk: "Backend | None") -> "Backend":
+    def _use_queue(self, desk: Backend | None) -> Backend:
         """Replaces the queue that this app sends its jobs to, as `rota.testing.in_memory` does.
 
         While the queue is replaced, the app does not connect to a database.
@@ -392,7 +392,7 @@ class App(Declarations):
         self._router.database_of = function
         return function
 
-    def _joined(self, conn: Any, *, blocking: bool = False) -> "CallersDatabase | None":
+    def _joined(self, conn: Any, *, blocking: bool = False) -> CallersDatabase | None:
         """Returns the database for a call with `conn`. It is None without one, and for the in-memory queue."""
         if conn is None or self._replacement is not None:
             return None
@@ -407,13 +407,13 @@ class App(Declarations):
             return self._backend.wait_for(lambda: method(*args, **options))
         return without_loop(method(*args, **options | {"conn": joined}))
 
-    async def _backend_with(self, job: JobId, conn: Any) -> "Backend":
+    async def _backend_with(self, job: JobId, conn: Any) -> Backend:
         """Returns the backend on the caller's connection, or else that of the database which has this job."""
         if (joined := self._joined(conn)) is not None:
             return joined.backend()
         return await self._router.with_job(job) if self._backend is self._router else self._backend
 
-    async def _queue_with(self, *, job: JobId | None = None, batch: BatchId | None = None) -> "JobControl":
+    async def _queue_with(self, *, job: JobId | None = None, batch: BatchId | None = None) -> JobControl:
         """Returns the queue of the database that has this job or batch."""
         backend = self._backend
         if job is not None:
@@ -463,7 +463,7 @@ class App(Declarations):
 
     # Several databases
 
-    def on(self, name: str) -> "App":
+    def on(self, name: str) -> App:
         """Returns this program on one of several databases: `await app.on("eu").enqueue(...)`.
 
         It has the app's tasks, hooks and methods, and all its calls without `conn` go to that database. If the app's
@@ -480,14 +480,14 @@ class App(Declarations):
             self._router.resolve(name)
         return self._by_name.get(name) or self._by_name.setdefault(name, _OnDatabase(self, name))
 
-    def _at_home(self, tenant: str | None) -> "App":
+    def _at_home(self, tenant: str | None) -> App:
         """Returns the app for a call about this tenant."""
         name = None if self._replacement is not None else self._router.home_of(tenant)
         return self if name is None else self.on(name)
 
     # Enqueueing
 
-    def _prepare(self, jobs: list[NewJob]) -> "tuple[Backend | MiddlewareBackend, list[NewJob]]":
+    def _prepare(self, jobs: list[NewJob]) -> tuple[Backend | MiddlewareBackend, list[NewJob]]:
         """Returns the backend, behind any enqueue middleware and tracing, and the jobs with their tenants."""
         backend, context = self._backend, CURRENT.get()
         running = None if context is None or context.job.tenant is None else context.job
@@ -502,12 +502,12 @@ class App(Declarations):
         is_wrapped = has_steps or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer())
         return self._with_middleware(backend) if is_wrapped else backend, jobs
 
-    def _with_middleware(self, backend: "Backend") -> "MiddlewareBackend":
+    def _with_middleware(self, backend: Backend) -> MiddlewareBackend:
         return MiddlewareBackend(backend, self._hooks.enqueue_middleware, self._registry)
 
     def _prepare_batch(
         self, jobs: Sequence[NewJob], then: Then | None
-    ) -> "tuple[Backend | MiddlewareBackend, list[NewJob], NewJob | None]":
+    ) -> tuple[Backend | MiddlewareBackend, list[NewJob], NewJob | None]:
         backend, jobs = self._prepare(checked(jobs if then is None else [*jobs, self._follow_up(then)]))
         return (backend, jobs, None) if then is None else (backend, jobs[:-1], following(jobs[-1], jobs))
 
@@ -580,7 +580,7 @@ class App(Declarations):
         return await backend.enqueue_batch(jobs, then=follow_up, conn=conn)
 
     @asynccontextmanager
-    async def batch(self, *, then: Then | None = None, conn: Any = None) -> "AsyncIterator[Batch]":
+    async def batch(self, *, then: Then | None = None, conn: Any = None) -> AsyncIterator[Batch]:
         """Collects jobs in an `async with` block, and adds them as one batch when the block ends.
 
         No job is added if the block raises an exception.
@@ -844,7 +844,7 @@ class App(Declarations):
 
     # Monitoring
 
-    async def status(self, job: UUID | str | Enqueued, *, conn: Any = None) -> "JobStatus":
+    async def status(self, job: UUID | str | Enqueued, *, conn: Any = None) -> JobStatus:
         """Returns a job's state, progress and result, without waiting for it to end.
 
         Args:
@@ -867,7 +867,7 @@ class App(Declarations):
         )
         return status_of(row, result=result, waits=await backend.waits(job_id) if is_deferred(row) else ())
 
-    async def steps(self, job: UUID | str | Enqueued) -> "list[StepStatus]":
+    async def steps(self, job: UUID | str | Enqueued) -> list[StepStatus]:
         """Returns a job's stored steps in order, followed by the signals that no wait has received yet.
 
         Args:
@@ -884,7 +884,7 @@ class App(Declarations):
             raise not_found(job_id)
         return [step_status_of(step) for step in steps]
 
-    async def position(self, job: JobId | Enqueued) -> "QueuePosition | None":
+    async def position(self, job: JobId | Enqueued) -> QueuePosition | None:
         """Returns a job's position in the queue for exec server slots.
 
         This works both for a job whose exec call is waiting and for a job that no worker has claimed yet. `ahead`
@@ -901,7 +901,7 @@ class App(Declarations):
         """
         return await self._backend.position(job.id if isinstance(job, Enqueued) else job)
 
-    async def admin_jobs(self, viewer: "Viewer") -> dict[str, Any]:
+    async def admin_jobs(self, viewer: Viewer) -> dict[str, Any]:
         """Returns an overview of the queue for an admin page, as JSON values. The caller must check permissions.
 
         Args:
@@ -962,7 +962,7 @@ class App(Declarations):
         queue: str | None = None,
         tenant: str | None = None,
         everything: bool = False,
-    ) -> "Pause | None":
+    ) -> Pause | None:
         """Ends the pause of a task, a queue, a tenant, or all jobs. The arguments are those of `pause`.
 
         Returns:
@@ -971,7 +971,7 @@ class App(Declarations):
         scope, name = self._scope(kind, queue, tenant, everything)
         return await (await self._at_home(tenant)._backend.asked()).resume(scope, name)
 
-    async def pauses(self) -> "list[Pause]":
+    async def pauses(self) -> list[Pause]:
         """Returns the pauses in effect, each with its note, its author and its end time."""
         return await (await self._backend.asked()).pauses()
 
@@ -991,7 +991,7 @@ class App(Declarations):
 
     def _scope(
         self, kind: KindOrHandler | None, queue: str | None, tenant: str | None, everything: bool
-    ) -> "tuple[PauseScope, str]":
+    ) -> tuple[PauseScope, str]:
         if (kind is not None) + (queue is not None) + (tenant is not None) + everything != 1:
             raise EnqueueError("Give exactly one of a task, queue=…, tenant=… and everything=True.")
         if everything:
@@ -1008,7 +1008,7 @@ class App(Declarations):
 
     # Workers
 
-    def worker(self, *, ends_process: bool = False, metering: "StatsRecorder | None" = None) -> "Worker":
+    def worker(self, *, ends_process: bool = False, metering: StatsRecorder | None = None) -> Worker:
         """Creates a worker for this app's tasks. `await worker.run()` runs jobs until `worker.stop()` is called.
 
         Use this to run a worker inside your own process. Otherwise use the command `rota worker`. The worker also
@@ -1070,7 +1070,7 @@ class _OnDatabase(App):
         return self._app._handlers
 
     @property
-    def jobs(self) -> "Jobs":
+    def jobs(self) -> Jobs:
         # A program may have its own attribute of this name.
         return Jobs(self) if isinstance(own := self._app.jobs, Jobs) else own
 
@@ -1079,11 +1079,11 @@ class _OnDatabase(App):
         return self._app._hooks
 
     @property
-    def _client(self) -> "DatabaseClient":
+    def _client(self) -> DatabaseClient:
         return self._app._router.client(self._router.resolve(self._name))
 
     @property
-    def _backend(self) -> "Backend":
+    def _backend(self) -> Backend:
         return self._replacement or self._client.backend
 
     def _at_home(self, tenant: str | None) -> App:
@@ -1102,7 +1102,7 @@ class _OnDatabase(App):
     def _taken(self) -> dict[str, Handler]:
         return self._app._taken()
 
-    def worker(self, **options: Any) -> "Worker":
+    def worker(self, **options: Any) -> Worker:
         name, selected = self.settings.database, self._app.settings.database
         if selected not in (None, name):
             # The threads and programs that its handlers start would enqueue in the selected database.
@@ -1126,9 +1126,9 @@ def _tenant_job() -> ClaimedJob | None:
 
 def _blocking[**P, T](
     method: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["SyncApp", P], T]:
+) -> Callable[Concatenate[SyncApp, P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
-    def call(sync: "SyncApp", /, *args: P.args, **options: P.kwargs) -> T:
+    def call(sync: SyncApp, /, *args: P.args, **options: P.kwargs) -> T:
         return sync._app._wait_for(method, sync._app, *args, **options)
 
     return call
@@ -1145,22 +1145,22 @@ class SyncApp:
         self._app = app
 
     @cached_property
-    def jobs(self) -> "SyncJobs":
+    def jobs(self) -> SyncJobs:
         """The blocking version of `App.jobs`."""
         return SyncJobs(self._app)
 
     @cached_property
-    def objects(self) -> "SyncObjects":
+    def objects(self) -> SyncObjects:
         """The blocking version of `App.objects`."""
         return SyncObjects(self._app.objects)
 
     @cached_property
-    def schedules(self) -> "SyncSchedules":
+    def schedules(self) -> SyncSchedules:
         """The blocking version of `App.schedules`."""
         return SyncSchedules(self._app)
 
     @cached_property
-    def webhooks(self) -> "SyncWebhooks":
+    def webhooks(self) -> SyncWebhooks:
         """The blocking version of `App.webhooks`."""
         return SyncWebhooks(self._app.webhooks, lambda: self._app._backend)
 

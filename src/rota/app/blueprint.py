@@ -87,7 +87,7 @@ class Blueprint(BaseBlueprint):
         self._in_each_app(lambda app: introduce(task, app._registry))
         return task
 
-    def _add_pass(self, kind: str, declared: "Declared") -> None:
+    def _add_pass(self, kind: str, declared: Declared) -> None:
         super()._add_pass(kind, declared)
         self._in_each_app(lambda app: app._add_pass(kind, declared))
 

@@ -46,11 +46,11 @@ class ComputeClients:
                 await client.replacement.stop()
             await client.own.stop()
 
-    def new_exec_servers(self) -> "ExecServers":
+    def new_exec_servers(self) -> ExecServers:
         """Returns a client that has not connected yet. Raises `SettingsError` for an invalid setting."""
         return client_of(self._settings())
 
-    def _new_sessions(self) -> "Sessions":
+    def _new_sessions(self) -> Sessions:
         if self._settings().compute_mode != "runners":
             require_posix("A session in local mode")
             return local_sessions_of(self._settings(), self._policy)

@@ -64,7 +64,7 @@ lazy from rota.worker.io.execution.task_handler import HANDLER
 
 KindOrHandler = str | Callable[..., Any]
 
-DECLARERS: Final["WeakValueDictionary[int, TaskDecorators]"] = WeakValueDictionary()
+DECLARERS: Final[WeakValueDictionary[int, TaskDecorators]] = WeakValueDictionary()
 """The apps and blueprints of this process, by `id`, because a program's subclass need not be hashable."""
 
 
@@ -198,7 +198,7 @@ class TaskDecorators:
     def _job_added(self, kind: str, options: Mapping[str, Any]) -> None:
         """Called for each new kind with its options as they were written. `Blueprint` extends this."""
 
-    def _add_pass(self, kind: str, declared: "Declared") -> None:
+    def _add_pass(self, kind: str, declared: Declared) -> None:
         self._passes[kind] = declared
         self.__dict__.pop("_handlers", None)
 
@@ -283,7 +283,7 @@ class TaskDecorators:
 
     def _pass[Function: Callable[..., Any]](
         self,
-        schedule: "Schedule",
+        schedule: Schedule,
         name: str | None,
         options: Mapping[str, Any],
         *,
@@ -331,7 +331,7 @@ class BaseBlueprint(TaskDecorators, ABC):
     """The part of `Blueprint` that an app uses."""
 
     @abstractmethod
-    def _add_app(self, app: "Declarations", *, default: bool) -> None:
+    def _add_app(self, app: Declarations, *, default: bool) -> None:
         """Repeats the blueprint's declarations in the app."""
 
 

@@ -120,7 +120,7 @@ async def _run(
     console: bool,
     port: int | None,
     reload: bool,
-    compute: "DevCompute | None",
+    compute: DevCompute | None,
 ) -> int:
     async with contextlib.AsyncExitStack() as stack:
         shared, login = False, None
@@ -172,7 +172,7 @@ def _commands(program: DevProgram, settings: Settings, *, count: int, meters: Pa
 
 
 async def _run_reloading(
-    program: DevProgram, *, processes: int, data_folder: Path | None, login: "KeyLogin | None"
+    program: DevProgram, *, processes: int, data_folder: Path | None, login: KeyLogin | None
 ) -> int:
     app = program.app
     # The console would validate payloads against outdated types, so it continues without handlers after a reload.

@@ -133,7 +133,7 @@ def follow_tree(health: ServiceHealth, tree: ProcessTree, app: App) -> None:
 
 def _database_wait(
     database: DatabaseHealth, app: App, *, has_workers: Callable[[], bool]
-) -> Callable[[asyncio.Event], "asyncio.Task[bool]"]:
+) -> Callable[[asyncio.Event], asyncio.Task[bool]]:
     """Returns a function that waits for the database. Concurrent calls share one wait, and so its one log line."""
     waiting: asyncio.Task[bool] | None = None
 
@@ -146,7 +146,7 @@ def _database_wait(
             # An error here would kill the running workers. The new process gets the same one, and reports it.
             return True
 
-    def shared(stopping: asyncio.Event) -> "asyncio.Task[bool]":
+    def shared(stopping: asyncio.Event) -> asyncio.Task[bool]:
         nonlocal waiting
         if waiting is None or waiting.done():
             waiting = asyncio.create_task(wait(stopping))

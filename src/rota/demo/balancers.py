@@ -162,7 +162,7 @@ class Balancer:
         self._front = Front(f"{host}:{self.port}", servers, idle_s, tls, kind)
         self._process: subprocess.Popen[bytes] | None = None
 
-    def __enter__(self) -> "Balancer":
+    def __enter__(self) -> Balancer:
         program = find(self.name)
         if program is None:
             raise BalancerError(f"{self.name} is not installed.")

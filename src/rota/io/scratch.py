@@ -113,7 +113,7 @@ class Scratch:
         self._removals.add(removal)
         removal.add_done_callback(lambda done: self._removed(done, path))
 
-    def _removed(self, removal: "asyncio.Future[None]", path: str) -> None:
+    def _removed(self, removal: asyncio.Future[None], path: str) -> None:
         self._removals.discard(removal)
         if self._on_leftover is not None and os.path.lexists(path):
             self._on_leftover(path)

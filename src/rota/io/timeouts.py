@@ -86,7 +86,7 @@ def timeout(delay_s: float | None) -> contextlib.AbstractAsyncContextManager[Non
     return contextlib.nullcontext() if delay_s is None else _Timeout(delay_s)
 
 
-async def wait_any(futures: Collection["asyncio.Future[Any]"], timeout_s: float) -> bool:
+async def wait_any(futures: Collection[asyncio.Future[Any]], timeout_s: float) -> bool:
     """Waits until one of the futures is done, and returns whether one is. The timeout does not include pauses."""
     with contextlib.suppress(TimeoutError):
         async with timeout(timeout_s):

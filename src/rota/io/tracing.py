@@ -36,7 +36,7 @@ EXPORTER: Final = "rota-spans"
 
 Attributes = Mapping[str, str | int]
 _SYSTEM: Final = {"messaging.system": "rota", "messaging.system.name": "rota"}
-_TRACERS: Final[dict[int, "Tracer"]] = {}
+_TRACERS: Final[dict[int, Tracer]] = {}
 """By the identity of their provider. OpenTelemetry allows one for each process, but tests replace it."""
 
 
@@ -88,7 +88,7 @@ def _flush(provider: Any, *, thread_name: str) -> None:
     exporting.join(EXPORT_S)
 
 
-def tracer() -> "Tracer | None":
+def tracer() -> Tracer | None:
     """Returns Rota's tracer, or None if the application has not set up OpenTelemetry yet."""
     trace = sys.modules.get(API)
     # Another thread may be in the middle of importing the module.
@@ -114,9 +114,7 @@ class Tracer:
         self._trace = trace
         self._tracer = provider.get_tracer("rota")
 
-    def begin(
-        self, kind: str, *, trace: str | None, tries: int, facts: Attributes, baggage: str | None = None
-    ) -> "Span":
+    def begin(self, kind: str, *, trace: str | None, tries: int, facts: Attributes, baggage: str | None = None) -> Span:
         """Starts the span of a try.
 
         Args:
@@ -143,7 +141,7 @@ class Tracer:
         )
         return Span(span, self._trace, baggage)
 
-    def begin_enqueue(self, kind: str | None, *, facts: Attributes, created_in: Iterable[str | None]) -> "Span":
+    def begin_enqueue(self, kind: str | None, *, facts: Attributes, created_in: Iterable[str | None]) -> Span:
         """Starts the span of an enqueue, and makes it the current one.
 
         Args:
@@ -162,7 +160,7 @@ class Tracer:
         )
         return Span(span, self._trace).enter()
 
-    def begin_step(self, kind: str, name: str, *, tries: int) -> "Span":
+    def begin_step(self, kind: str, name: str, *, tries: int) -> Span:
         """Starts the span of a step's try, and makes it the current one."""
         # A step's name often holds an ID, and backends expect few distinct span names.
         span = self._tracer.start_span(f"{kind} step", attributes={"rota.step": name, "rota.tries": tries})
@@ -197,7 +195,7 @@ class Span:
         """Makes this the current span in a `contextvars.Context`."""
         variables.run(self._context.attach, _with_baggage(self._trace.set_span_in_context(self._span), self._baggage))
 
-    def enter(self) -> "Span":
+    def enter(self) -> Span:
         """Makes this the current span until `leave`."""
         self._token = self._context.attach(self._trace.set_span_in_context(self._span))
         return self

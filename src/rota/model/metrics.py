@@ -33,7 +33,7 @@ class Histogram(Struct):
     total: float = 0.0
 
     @classmethod
-    def over(cls, bounds: Sequence[float]) -> "Histogram":
+    def over(cls, bounds: Sequence[float]) -> Histogram:
         """Returns an empty histogram with the given bucket bounds."""
         return cls(tuple(bounds), [0] * (len(bounds) + 1))
 
@@ -48,7 +48,7 @@ class Histogram(Struct):
                 counts[0] += 1
         self.total += total
 
-    def add(self, other: "Histogram") -> None:
+    def add(self, other: Histogram) -> None:
         """Adds the counts of another histogram. One with different bounds is ignored."""
         if self.bounds == other.bounds:
             self.counts = [own + added for own, added in zip(self.counts, other.counts, strict=True)]
@@ -135,7 +135,7 @@ class ExecStats(Struct):
     no_slot: int = 0
     reconnects: dict[str, int] = {}
 
-    def add(self, other: "ExecStats") -> None:
+    def add(self, other: ExecStats) -> None:
         """Adds the statistics of another client."""
         for mine, theirs in (
             (self.connections, other.connections),

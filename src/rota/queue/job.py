@@ -318,7 +318,7 @@ class ClaimRequest(Struct, frozen=True, gc=False):
     running: int = 0
     ceiling: int | None = None
 
-    def behind(self, tenant: str | None) -> "ClaimRequest":
+    def behind(self, tenant: str | None) -> ClaimRequest:
         """Returns a copy that continues the round-robin after `tenant`."""
         return structs.replace(self, after=tenant)
 

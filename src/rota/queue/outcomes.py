@@ -44,7 +44,7 @@ def _blank(cls: type[_Raisable]) -> _Raisable:
     return cls.__new__(cls)
 
 
-def _set_exception_attribute(outcome: "HandlerOutcome", name: str, value: Any) -> None:
+def _set_exception_attribute(outcome: HandlerOutcome, name: str, value: Any) -> None:
     # As with any frozen data class, a subclass may set attributes of its own.
     is_subclass = type(outcome) not in HandlerOutcome.__args__
     if name in outcome.__match_args__ or not (is_subclass or name in _EXCEPTION_ATTRIBUTES):
@@ -168,7 +168,7 @@ def _has_payload(again: Again) -> bool:
     return is_inherited and getattr(again, "payload", UNSET) is not UNSET
 
 
-def split_payload(outcome: "HandlerOutcome") -> "tuple[HandlerOutcome, str | None]":
+def split_payload(outcome: HandlerOutcome) -> tuple[HandlerOutcome, str | None]:
     """Returns an outcome without its new payload, and the JSON text of that payload if it has one."""
     if not isinstance(outcome, Again):
         return outcome, None

@@ -144,7 +144,7 @@ class StoredSteps(Struct, frozen=True):
 
     steps: list[Step]
     generation: int = 0
-    joins: dict[str, list["Dependency"]] = {}
+    joins: dict[str, list[Dependency]] = {}
     has_transactions: bool = False
 
 

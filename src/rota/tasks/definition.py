@@ -20,7 +20,7 @@ class Definition(NamedTuple):
     is_interactive: bool
 
     @classmethod
-    def of(cls, function: Callable[..., Any]) -> "Definition":
+    def of(cls, function: Callable[..., Any]) -> Definition:
         """Describes a function that has just been defined."""
         module_name = getattr(function, "__module__", None) or ""
         module = sys.modules.get(module_name)
@@ -28,7 +28,7 @@ class Definition(NamedTuple):
         name = module_name, getattr(function, "__qualname__", "")
         return cls(name, getattr(module, "__spec__", None), is_interactive)
 
-    def is_replaced_by(self, later: "Definition") -> bool:
+    def is_replaced_by(self, later: Definition) -> bool:
         """Returns whether the later function is a new version of this one."""
         return later.name == self.name and (later.is_interactive or later.spec is not self.spec)
 

@@ -118,7 +118,7 @@ class Answers:
         self._answers.setdefault(service, []).append(_Answer(output, report, error, outputs or {}))
 
     @asynccontextmanager
-    async def exec(self, call: Call) -> AsyncIterator["AnsweredRun"]:
+    async def exec(self, call: Call) -> AsyncIterator[AnsweredRun]:
         """Records a call and plays back its answer. Raises AssertionError if the service has none."""
         targets = check_files(call)
         inputs = {name: await _read(source) for name, source in call.inputs.items()}

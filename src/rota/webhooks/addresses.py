@@ -46,7 +46,7 @@ class AddressRule:
     networks: tuple[IPv4Network | IPv6Network, ...] = ()
 
     @classmethod
-    def of(cls, setting: bool | str) -> "AddressRule":
+    def of(cls, setting: bool | str) -> AddressRule:
         """Returns the rule for a value of the setting `webhook_allow_private`."""
         if isinstance(setting, bool):
             return cls(private=setting)

@@ -37,7 +37,7 @@ class Lifecycle(Enum):
     STOPPING_NOW = auto()
     """The same without the grace period."""
 
-    def after(self, event: Event) -> "Lifecycle":
+    def after(self, event: Event) -> Lifecycle:
         """Returns the next state, which is this one if the event does not apply."""
         if event == "force" or (event == "stop" and self in (Lifecycle.STOPPING, Lifecycle.STOPPING_NOW)):
             return Lifecycle.STOPPING_NOW

@@ -180,7 +180,7 @@ def _unclaimed_counter(settings: Settings) -> Callable[[Call], Awaitable[int]]:
     """Returns a function that counts the unclaimed jobs with a higher priority than a call."""
 
     @cache
-    def loaded() -> "UnclaimedCounter":
+    def loaded() -> UnclaimedCounter:
         # Imported lazily: most calls get a slot immediately and never need the database.
         return UnclaimedCounter(settings)
 

@@ -40,7 +40,7 @@ class ProviderUser:
     info_error: str | None = None
 
     @classmethod
-    def from_claims(cls, issuer: str, claims: Mapping[str, Any], *, trust_email: bool = False) -> "ProviderUser":
+    def from_claims(cls, issuer: str, claims: Mapping[str, Any], *, trust_email: bool = False) -> ProviderUser:
         """Reads the claims of a validated ID token, or raises `AccountError` if its subject cannot be stored.
 
         With `trust_email`, an address is verified unless the provider says otherwise.
@@ -97,7 +97,7 @@ class Attempt:
         return base64.urlsafe_b64encode(msgspec.json.encode(self), padded=False).decode()
 
     @classmethod
-    def resume(cls, cookie: str, state: str) -> "Attempt":
+    def resume(cls, cookie: str, state: str) -> Attempt:
         """Returns the attempt in the cookie, or raises `AccountError` unless the provider has answered that one."""
         with contextlib.suppress(ValueError, msgspec.DecodeError):
             attempt = msgspec.json.decode(base64.urlsafe_b64decode(cookie), type=cls)

@@ -35,7 +35,7 @@ class Address(NamedTuple):
     dsn: str | None = None
     schema: str | None = None
 
-    def matches(self, other: "Address") -> bool:
+    def matches(self, other: Address) -> bool:
         """Returns whether both have the same connection parameters and schema."""
         return self.schema == other.schema and dsns.parse(self.dsn or "rota://") == dsns.parse(other.dsn or "rota://")
 

@@ -35,7 +35,7 @@ class OldBroker(NamedTuple):
     default_port: int | None = None
 
     @classmethod
-    def of(cls, url: str | None, transport_options: Mapping[str, Any]) -> "OldBroker":
+    def of(cls, url: str | None, transport_options: Mapping[str, Any]) -> OldBroker:
         """Reads the URL and the transport options of a connection."""
         prefix = str(transport_options.get("global_keyprefix") or "")
         if not url or "://" not in url or is_for_postgres(url):
@@ -54,7 +54,7 @@ class OldBroker(NamedTuple):
         parts = {"global_keyprefix": self.global_keyprefix, "server": self.server, "database": self.database}
         return " ".join(f"{name}={value}" for name, value in parts.items() if value)
 
-    def with_port(self) -> "OldBroker":
+    def with_port(self) -> OldBroker:
         """Returns the same broker, with its port even if that is the default."""
         if self.default_port is None or _PORT.search(self.server):
             return self

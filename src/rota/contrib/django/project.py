@@ -96,7 +96,7 @@ class DjangoApp(App):
         load(self)
         return super()._handlers
 
-    def worker(self, **options: Any) -> "Worker":
+    def worker(self, **options: Any) -> Worker:
         """Creates a worker whose child processes set up Django. See `App.worker`."""
         worker = super().worker(**options)
         prepare_worker()

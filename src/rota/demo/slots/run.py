@@ -145,7 +145,7 @@ async def run(files: Sequence[Path], *, folder: Path, console: Console | None, f
         return {"balancer": balancer, "results": str(results), **summary}
 
 
-def _commands(dsn: str, addresses: str, ports: "dict[str, int]", demo_folder: Path) -> list[Command]:
+def _commands(dsn: str, addresses: str, ports: dict[str, int], demo_folder: Path) -> list[Command]:
     host = [sys.executable, "-m", "rota.demo.slots.host"]
     logs = [f"exec-{number}.log" for number in range(1, EXEC_SERVERS + 1)]
     commands = [
@@ -174,7 +174,7 @@ class _Scenario:
         self._workers: dict[str, str] = {}
         self._killed: Killed | None = None
 
-    async def watch(self, running: "asyncio.Task[int]") -> None:
+    async def watch(self, running: asyncio.Task[int]) -> None:
         """Runs until all jobs have finished."""
         await self._enqueue(self._background, priority=0)
         self._view.print_message(f"Enqueued {len(self._background)} conversions as background work.")

@@ -200,7 +200,7 @@ class Events:
     name: str
     fields: Mapping[str, Any] = field(default_factory=dict)
 
-    def bind(self, **fields: Any) -> "Events":
+    def bind(self, **fields: Any) -> Events:
         """Returns a copy of this logger that adds these fields to every event."""
         return Events(self.name, {**self.fields, **fields})
 

@@ -34,11 +34,11 @@ class RemoteError:
     message: str
     pickled: bytes | None
     frames: tuple[tuple[str, str, int, str], ...]
-    cause: "RemoteError | None"
+    cause: RemoteError | None
     explicit: bool
 
     @classmethod
-    def of(cls, error: BaseException, entry: TracebackType | None, depth: int = 1) -> "RemoteError":
+    def of(cls, error: BaseException, entry: TracebackType | None, depth: int = 1) -> RemoteError:
         """Captures an exception and its traceback, even if the exception's own methods raise."""
         message, pickled = "<exception str() failed>", None
         with contextlib.suppress(BaseException):

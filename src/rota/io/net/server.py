@@ -280,7 +280,7 @@ class _IdleLimitProtocol(HeaderLimitProtocol):
         idle: The server's idle connections, oldest first, with the timers that close them.
     """
 
-    def __init__(self, *args: Any, idle: dict["_IdleLimitProtocol", asyncio.TimerHandle], **options: Any) -> None:
+    def __init__(self, *args: Any, idle: dict[_IdleLimitProtocol, asyncio.TimerHandle], **options: Any) -> None:
         super().__init__(*args, **options)
         self._idle = idle
 

@@ -14,7 +14,7 @@ from rota.io.postgres.tcp_options import streaming
 
 def _customizing(method: Method) -> Method:
     @functools.wraps(method)
-    def call(conn: "JobConnection", /, *args: Any, **options: Any) -> Any:
+    def call(conn: JobConnection, /, *args: Any, **options: Any) -> Any:
         conn.customized = True
         return method(conn, *args, **options)
 

@@ -33,7 +33,7 @@ _ALL_IN_USE: Final = "all connections of the pool are in use"
 
 Connection = Any
 
-_lenders: Final[set[ref["Lender"]]] = set()
+_lenders: Final[set[ref[Lender]]] = set()
 
 
 class AllInUse(TimeoutError):
@@ -46,7 +46,7 @@ def close_idle_connections() -> None:
         lender.close_idle(len(lender.idle))
 
 
-def _lenders_of(loop: asyncio.AbstractEventLoop) -> list["Lender"]:
+def _lenders_of(loop: asyncio.AbstractEventLoop) -> list[Lender]:
     return [lender for reference in _lenders.copy() if (lender := reference()) is not None and lender.loop is loop]
 
 

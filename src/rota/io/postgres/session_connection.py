@@ -39,7 +39,7 @@ def with_settings(method: Method) -> Method:
 
     # Not a coroutine function, so that a direct connection pays only for this test.
     @functools.wraps(method)
-    def call(conn: "SessionConnection", /, *args: Any, **options: Any) -> Any:
+    def call(conn: SessionConnection, /, *args: Any, **options: Any) -> Any:
         if conn.local_settings is None:
             return method(conn, *args, **options)
         return run(method, conn, *args, **options)
@@ -47,7 +47,7 @@ def with_settings(method: Method) -> Method:
     return call
 
 
-async def _in_transaction(method: Method, conn: "SessionConnection", /, *args: Any, **options: Any) -> Any:
+async def _in_transaction(method: Method, conn: SessionConnection, /, *args: Any, **options: Any) -> Any:
     if not conn.is_in_transaction():
         try:
             async with conn.transaction():
@@ -58,7 +58,7 @@ async def _in_transaction(method: Method, conn: "SessionConnection", /, *args: A
     return await method(conn, *args, **options)
 
 
-async def _execute(method: Method, conn: "SessionConnection", /, query: str, *args: Any, **options: Any) -> Any:
+async def _execute(method: Method, conn: SessionConnection, /, query: str, *args: Any, **options: Any) -> Any:
     """`Connection.transaction` sends its BEGIN through `execute` too."""
     if conn.is_in_transaction() or not _BEGINS.match(query):
         return await _in_transaction(method, conn, query, *args, **options)

@@ -17,7 +17,7 @@ _NEVER_S: Final = 365 * 86_400.0
 
 def _timed(method: Callable[..., Awaitable[Any]]) -> Callable[..., Any]:
     @functools.wraps(method)
-    async def call(conn: "TimedConnection", /, *args: Any, **options: Any) -> Any:
+    async def call(conn: TimedConnection, /, *args: Any, **options: Any) -> Any:
         conn.begin_statement()
         async with timeouts.timeout(options.pop("timeout", None) or conn.timeout_s):
             result = await method(conn, *args, timeout=_NEVER_S, **options)

@@ -181,9 +181,9 @@ def _guess_type(key: str) -> str:
 
 def _blocking[**P, T](
     method: Callable[Concatenate[Objects, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["SyncObjects", P], T]:
+) -> Callable[Concatenate[SyncObjects, P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
-    def call(sync: "SyncObjects", /, *args: P.args, **options: P.kwargs) -> T:
+    def call(sync: SyncObjects, /, *args: P.args, **options: P.kwargs) -> T:
         return sync_bridge.wait_for(method(sync._objects, *args, **options))
 
     return call

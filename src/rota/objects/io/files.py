@@ -31,7 +31,7 @@ class OpenSource:
 async def open_in_thread(path: Path, mode: Literal["rb", "xb"]) -> BinaryIO:
     """Opens a file. If the caller is cancelled meanwhile, it is closed again, and deleted if it is new."""
 
-    def undo(done: "asyncio.Future[BinaryIO]") -> None:
+    def undo(done: asyncio.Future[BinaryIO]) -> None:
         if not done.cancelled() and done.exception() is None:
             done.result().close()
             if mode == "xb":

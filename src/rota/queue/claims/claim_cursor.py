@@ -87,7 +87,7 @@ class ClaimCursor(Struct, frozen=True, gc=False):
     tenant: str = ""
     turns: tuple[QueueCursor, ...] = ()
 
-    def rewound(self, age_s: float) -> "ClaimCursor":
+    def rewound(self, age_s: float) -> ClaimCursor:
         """Returns a copy that also sees the jobs that have been due for so long."""
         turns = tuple(structs.replace(turn, age_s=max(turn.age_s, age_s)) for turn in self.turns)
         return structs.replace(self, age_s=max(self.age_s or 0.0, age_s), turns=turns)

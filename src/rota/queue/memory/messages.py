@@ -44,7 +44,7 @@ class Mailbox:
         """How many numbers belong to no unread message."""
         return self.last_number - len(self.unread)
 
-    def move_to(self, other: "Mailbox", *, after_number: int) -> None:
+    def move_to(self, other: Mailbox, *, after_number: int) -> None:
         """Moves the later unread messages to an empty mailbox, where they keep their numbers."""
         other.unread = [message for message in self.unread if message.number > after_number]
         self.unread = [message for message in self.unread if message.number <= after_number]

@@ -54,7 +54,7 @@ class WorkerFacts:
     lease_left_s: float | None = None
     facts: ServerFacts = NO_FACTS
     held: Mapping[str, int] = field(default_factory=dict)
-    cpu_jobs: Sequence["RunningJob"] = ()
+    cpu_jobs: Sequence[RunningJob] = ()
     limits: Mapping[str, int] = field(default_factory=dict)
 
     @property

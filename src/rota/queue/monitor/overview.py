@@ -31,7 +31,7 @@ class Viewer:
     tenant: str | None
 
     @classmethod
-    def of_tenant(cls, tenant: str) -> "Viewer":
+    def of_tenant(cls, tenant: str) -> Viewer:
         """Returns a viewer who sees this tenant's jobs, and the jobs that have no tenant.
 
         Raises:
@@ -42,7 +42,7 @@ class Viewer:
         return cls(tenant)
 
     @classmethod
-    def everything(cls) -> "Viewer":
+    def everything(cls) -> Viewer:
         """Returns a viewer who sees the jobs of all tenants."""
         return cls(None)
 

@@ -43,23 +43,23 @@ class Note(Struct, omit_defaults=True):
     """
 
     order: tuple[str, ...] = field(default=(), name="o")
-    parts: dict[str, "Note"] = field(default={}, name="p")
-    each: "Note | None" = field(default=None, name="e")
+    parts: dict[str, Note] = field(default={}, name="p")
+    each: Note | None = field(default=None, name="e")
     type: str | None = field(default=None, name="t")
     zone: str | None = field(default=None, name="z")
     rules: dict[str, int] = field(default={}, name="r")
     changed: dict[str, int] = field(default={}, name="c")
     unset: dict[str, int] = field(default={}, name="u")
-    attributes: dict[str, "tuple[Any, Note] | None"] = field(default={}, name="a")
+    attributes: dict[str, tuple[Any, Note] | None] = field(default={}, name="a")
     lacks_hooks: bool = field(default=False, name="n")
     checksum: int | None = None
     valid_as: int | None = None
     is_final: bool = False
     is_required: bool = False
-    snapshot: "Snapshot | None" = None
+    snapshot: Snapshot | None = None
     merge_rules: Any = None
 
-    def part(self, key: str | int) -> "Note":
+    def part(self, key: str | int) -> Note:
         """Returns the note on a key or an index, which may be empty."""
         if self.parts:
             own = self.parts.get(str(key))

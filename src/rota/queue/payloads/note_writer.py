@@ -186,7 +186,7 @@ class _Writer:
         return NO_NOTE
 
     def _revalidate(
-        self, cls: Any, facts: "_Facts", value: Any, fields: dict[str, Any], *, json: Any, stored: Any, again: Any
+        self, cls: Any, facts: _Facts, value: Any, fields: dict[str, Any], *, json: Any, stored: Any, again: Any
     ) -> _Revalidation:
         """Finds the fields of a record that another validation would change. It runs one unless `again` is known."""
         if facts.runs_code and self.use is Use.JOB_RESULT:

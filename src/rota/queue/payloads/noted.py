@@ -40,7 +40,7 @@ class ReceivedJson(NotedJson):
 
     __slots__ = ("_parts", "_stored", "received")
     received: Received
-    _parts: dict[str, "ReceivedJson"]
+    _parts: dict[str, ReceivedJson]
     _stored: Note
 
     def __new__(cls, text: str, note: Note, received: Received | None = None) -> Self:

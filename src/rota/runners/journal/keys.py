@@ -33,7 +33,7 @@ class JournalKeys:
         _check_id("execution_id", self.execution)
 
     @classmethod
-    def of_marker(cls, key: str) -> "JournalKeys | None":
+    def of_marker(cls, key: str) -> JournalKeys | None:
         """Returns the journal that has this marker key, or `None` if it is not such a key."""
         project, _, execution = key.removeprefix(MARKERS).partition("/")
         try:

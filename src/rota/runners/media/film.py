@@ -63,7 +63,7 @@ class Film:
     is_opaque: bool = False
     sound_s: float | None = None
     stills: frozenset[Interval] = frozenset()
-    reported: "Film | None" = None
+    reported: Film | None = None
 
     def short_picture(self) -> str | None:
         """Describes a moving picture that lasts less than half as long as the sound, or returns None."""
@@ -72,7 +72,7 @@ class Film:
             return None
         return f"its picture lasts {picture.duration_s:g} s, not {self.duration_s:g} s"
 
-    def followed_by(self, other: "Film") -> "Film":
+    def followed_by(self, other: Film) -> Film:
         """Returns the film that consists of this one and then the other."""
         pictures = [film.picture for film in (self, other) if film.picture is not None]
         longest = max(pictures, key=lambda picture: picture.duration_s, default=None)

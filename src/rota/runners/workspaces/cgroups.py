@@ -45,7 +45,7 @@ class Counters:
     oom_kills: int = 0
     cpu_s: float | None = None
 
-    def reached_since(self, earlier: "Counters") -> ReachedLimit | None:
+    def reached_since(self, earlier: Counters) -> ReachedLimit | None:
         """Returns the limit that was reached between two readings. Memory comes first, because it kills."""
         if self.oom_kills > earlier.oom_kills:
             return "memory"

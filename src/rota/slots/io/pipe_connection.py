@@ -44,7 +44,7 @@ class PipeConnection:
         self._socket = connected
 
     @classmethod
-    async def dial(cls, host: str, port: int) -> "PipeConnection":
+    async def dial(cls, host: str, port: int) -> PipeConnection:
         """Connects to the first of the host's addresses that accepts.
 
         Raises:

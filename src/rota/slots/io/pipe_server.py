@@ -52,7 +52,7 @@ class Pipe:
         cause: The exception raised by a source's iterator, if any.
     """
 
-    def __init__(self, pipes: "Pipes", chunks: AsyncIterator[bytes] | None) -> None:
+    def __init__(self, pipes: Pipes, chunks: AsyncIterator[bytes] | None) -> None:
         self.path = PREFIX + secrets.token_urlsafe(ID_BYTES)
         self.started = False
         self.cause: Exception | None = None

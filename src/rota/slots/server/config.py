@@ -137,7 +137,7 @@ class _Table:
         except ValueError as error:
             raise _ConfigError(self.location_of(key), str(error)) from None
 
-    def table(self, key: str) -> "_Table":
+    def table(self, key: str) -> _Table:
         self._known.append(key)
         return _Table(self.values.get(key, {}), self.location_of(key))
 

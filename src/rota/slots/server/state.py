@@ -17,7 +17,7 @@ class Call(Parked):
 
     __slots__ = ("client", "group", "job_id", "parked_at", "since", "state", "tenant")
 
-    def __init__(self, client: "Client", want: messages.Want, group: "Group", party: Hashable, now: float) -> None:
+    def __init__(self, client: Client, want: messages.Want, group: Group, party: Hashable, now: float) -> None:
         super().__init__(party, want.service, want.priority)
         self.client = client
         self.job_id = want.job_id

@@ -50,7 +50,7 @@ class TransactionState(NamedTuple):
     unflushed: frozenset[int] = frozenset()
     only_reads: bool = False
 
-    def has_written_since(self, before: "TransactionState") -> bool:
+    def has_written_since(self, before: TransactionState) -> bool:
         """Returns whether the transaction has changes that it did not have at an earlier time."""
         if self.xact is None:
             return False

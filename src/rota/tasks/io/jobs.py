@@ -39,7 +39,7 @@ class _App(Protocol):
     _registry: Registry
     _replacement: Backend | None
 
-    def _at_home(self, tenant: str | None) -> "_App": ...
+    def _at_home(self, tenant: str | None) -> _App: ...
     def _joined(self, conn: Any) -> Database | None: ...
     def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T: ...
     async def _database(self) -> Database: ...
@@ -208,9 +208,9 @@ async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFil
 
 def _blocking[**P, T](
     method: Callable[Concatenate[Jobs, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["SyncJobs", P], T]:
+) -> Callable[Concatenate[SyncJobs, P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
-    def call(sync: "SyncJobs", /, *args: P.args, **options: P.kwargs) -> T:
+    def call(sync: SyncJobs, /, *args: P.args, **options: P.kwargs) -> T:
         return sync._app._wait_for(method, Jobs(sync._app), *args, **options)
 
     return call

@@ -53,7 +53,7 @@ class _Queue(Protocol):
 
     def new(self, kind: str, payload: Any, /, **options: Any) -> NewJob: ...
 
-    def on(self, name: str, /) -> "_Queue": ...
+    def on(self, name: str, /) -> _Queue: ...
 
 
 class Task[**P, R]:
@@ -115,7 +115,7 @@ class Task[**P, R]:
         return configured
 
     @overload
-    def enqueue[T](self: "Task[P, Coroutine[Any, Any, T]]", /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[T]: ...
+    def enqueue[T](self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[T]: ...
     @overload
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[R]: ...
     def enqueue(self, /, *args: Any, **kwargs: Any) -> Enqueued[Any]:
@@ -135,7 +135,7 @@ class Task[**P, R]:
 
     @overload
     async def aenqueue[T](
-        self: "Task[P, Coroutine[Any, Any, T]]", /, *args: P.args, **kwargs: P.kwargs
+        self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs
     ) -> Enqueued[T]: ...
     @overload
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Enqueued[R]: ...

@@ -62,7 +62,7 @@ class Webhooks:
         database: Callable[[], Awaitable[Database]],
         settings: Callable[[], Settings],
         *,
-        of_tenant: Callable[[str | None], "Webhooks"] | None = None,
+        of_tenant: Callable[[str | None], Webhooks] | None = None,
     ) -> None:
         self._database = database
         self._settings = settings
@@ -70,7 +70,7 @@ class Webhooks:
         self._recorder = self
         self._recorded: list[Event] | None = None
 
-    def _on(self, database: Callable[[], Awaitable[Database]]) -> "Webhooks":
+    def _on(self, database: Callable[[], Awaitable[Database]]) -> Webhooks:
         """Returns a client for one of several databases. `_record_events` applies to both."""
         other = Webhooks(database, self._settings)
         other._recorder = self._recorder
@@ -421,9 +421,9 @@ class Webhooks:
 
 def _blocking[**P, T](
     method: Callable[Concatenate[Webhooks, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["SyncWebhooks", P], T]:
+) -> Callable[Concatenate[SyncWebhooks, P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
-    def call(sync: "SyncWebhooks", /, *args: P.args, **options: P.kwargs) -> T:
+    def call(sync: SyncWebhooks, /, *args: P.args, **options: P.kwargs) -> T:
         return sync._backend().wait_for(lambda: method(sync._webhooks, *args, **options))
 
     return call

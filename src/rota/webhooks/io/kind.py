@@ -45,7 +45,7 @@ class WebhookKind:
         self._started = asyncio.Event()
 
     @classmethod
-    def of(cls, settings: Settings) -> "WebhookKind | None":
+    def of(cls, settings: Settings) -> WebhookKind | None:
         """Returns the kind, or None if the role or a limit of 0 keeps deliveries off this worker."""
         limit = limit_of(settings, WEBHOOK_KIND)
         limit = settings.webhook_limit if limit is None else min(limit, 1000)

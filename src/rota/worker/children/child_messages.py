@@ -67,7 +67,7 @@ class HandlerPath(Struct, frozen=True):
     module: str
     name: str
     main_path: str | None = None
-    declared_in: "ModulePath | None" = None
+    declared_in: ModulePath | None = None
     """If set, `name` is an app that has the handler once this module is imported too."""
 
 

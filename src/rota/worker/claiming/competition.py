@@ -38,11 +38,11 @@ class ClaimPolicy(Protocol):
     def query_at(self) -> float:
         """From when `query` returns a statement."""
 
-    def claim(self, competition: "Competition", *, now: float) -> Claim:
+    def claim(self, competition: Competition, *, now: float) -> Claim:
         """Returns the claim for the free places."""
 
     def record(
-        self, competition: "Competition", claim: Claim, reply: SharedClaim, *, sent_at: float, now: float
+        self, competition: Competition, claim: Claim, reply: SharedClaim, *, sent_at: float, now: float
     ) -> tuple[Claim, SharedClaim]:
         """Records a reply. Returns the claim and the reply, with the fields that those of a refill lack."""
 
@@ -52,7 +52,7 @@ class ClaimPolicy(Protocol):
     def behind(self, now: float) -> None:
         """Records that jobs may be due for which no other worker is responsible."""
 
-    def claimed(self, competition: "Competition", *, now: float) -> None:
+    def claimed(self, competition: Competition, *, now: float) -> None:
         """Records the end of any claim, whether or not kinds have competed in it."""
 
     def query(self, now: float) -> PolicyQuery | None:

@@ -26,7 +26,7 @@ from rota.worker.io.registration import Registration
 class Consumer(Protocol):
     """What a worker needs from its consumer. The worker sets `worker` when it is created."""
 
-    worker: "WorkerHandle"
+    worker: WorkerHandle
     database: Database
     """The pool that both use."""
     concurrency: int

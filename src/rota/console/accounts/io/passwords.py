@@ -44,7 +44,7 @@ class Hasher:
             return False
 
     @contextlib.asynccontextmanager
-    async def slot(self) -> AsyncIterator["Hasher"]:
+    async def slot(self) -> AsyncIterator[Hasher]:
         """Waits until one of the threads is free for the caller."""
         if self._users >= CONCURRENCY + WAITING_MAX:
             raise AccountError(

@@ -28,7 +28,7 @@ PARAMETER: Final = "key"
 
 
 @contextlib.asynccontextmanager
-async def development_console(app: App, *, port: int | None, login: "KeyLogin | None" = None) -> AsyncIterator[str]:
+async def development_console(app: App, *, port: int | None, login: KeyLogin | None = None) -> AsyncIterator[str]:
     """Serves the console on loopback for the duration of the block, and yields the link that logs in.
 
     Args:

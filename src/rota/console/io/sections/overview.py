@@ -76,7 +76,7 @@ class OverviewParams(Params, frozen=True):
         """The fields that are set, which the page's links to itself keep."""
         return {name: value for name, value in structs.asdict(self).items() if value}
 
-    def table(self, kinds: Sequence[KindCounts], troubles: Collection["Troubles"]) -> KindTable:
+    def table(self, kinds: Sequence[KindCounts], troubles: Collection[Troubles]) -> KindTable:
         """Returns the table of kinds, given the troubles of each database that it covers."""
         failing = {kind for one in troubles for kind in one.failing}
         paused = {kind for one in troubles for kind in one.pauses.kinds}

@@ -24,7 +24,7 @@ RENEW_S: Final = 2.0
 """How often a receiver checks its subscription, which a crash of the database deletes."""
 RELAYS: Final[dict[tuple[int, Broker], Callable[[str | None, str, str], None]]] = {}
 """By process ID: a worker leaves its messages to its sidecar, so that its event loop never waits for the database."""
-REPLIES: Final[dict[str, "Inbox"]] = {}
+REPLIES: Final[dict[str, Inbox]] = {}
 """The replies to commands, by queue. Each thread has its own, and may read it through any connection."""
 
 

@@ -27,7 +27,7 @@ lazy from rota.contrib.celery.remote_control import commands, control
 
 TAKES: Final = ContextVar[Callable[[Envelope, NewJob], bool]]("rota_celery_takes", default=lambda *_: False)
 """Returns whether the running task takes over a message, which continues it."""
-MAILBOXES: Final[dict[str, "Channel"]] = {}
+MAILBOXES: Final[dict[str, Channel]] = {}
 """The channels on which the workers of this process receive commands, by queue."""
 _MAILBOX: Final = ".pidbox"
 _TRANSIENT: Final = 1

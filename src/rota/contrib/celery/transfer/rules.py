@@ -66,7 +66,7 @@ class Entry:
     route: tuple[str, str] | None = None
 
     @classmethod
-    def of(cls, message: Any) -> "Entry":
+    def of(cls, message: Any) -> Entry:
         """Returns the entry for a kombu message."""
         # kombu has decompressed the body, unless that has failed.
         headers = {name: value for name, value in message.headers.items() if name != "compression" or message.errors}

@@ -22,7 +22,7 @@ class Node:
     """The bootsteps. Signals hold their receivers only by weak references."""
 
     @property
-    def controller(self) -> "Node":
+    def controller(self) -> Node:
         """The worker of a consumer."""
         return self
 

@@ -75,7 +75,7 @@ class Subreaper:
         ready: Resolves when the process has started.
     """
 
-    def __init__(self, sock: socket.socket, died: Callable[["Subreaper"], None]) -> None:
+    def __init__(self, sock: socket.socket, died: Callable[[Subreaper], None]) -> None:
         self.pid = 0
         self.ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._loop = asyncio.get_running_loop()
@@ -317,7 +317,7 @@ class SubreaperPool:
         return ours
 
 
-def _wait_for(fork_server: "subprocess.Popen[bytes]") -> None:
+def _wait_for(fork_server: subprocess.Popen[bytes]) -> None:
     try:
         fork_server.wait(CLOSE_S_MAX)
     except subprocess.TimeoutExpired:

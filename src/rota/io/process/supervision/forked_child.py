@@ -26,7 +26,7 @@ class ForkedChild:
         siblings: The earlier forks, whose pipes this one must not hold open.
     """
 
-    def __init__(self, main: Callable[[int], object], *, siblings: Iterable["ForkedChild"] = ()) -> None:
+    def __init__(self, main: Callable[[int], object], *, siblings: Iterable[ForkedChild] = ()) -> None:
         self.returncode: int | None = None
         self.readiness = Readiness()
         self._exited = asyncio.Event()
@@ -76,7 +76,7 @@ class ForkedChild:
         self._exited.set()
 
     def _run(
-        self, main: Callable[[int], object], *, gate: int, parent: int, siblings: Iterable["ForkedChild"]
+        self, main: Callable[[int], object], *, gate: int, parent: int, siblings: Iterable[ForkedChild]
     ) -> NoReturn:
         status = 1
         try:

@@ -64,7 +64,7 @@ Child = asyncio.subprocess.Process | ForkedChild
 
 log = get_logger("rota.processes")
 
-_TREES: Final[WeakSet["ProcessTree"]] = WeakSet()
+_TREES: Final[WeakSet[ProcessTree]] = WeakSet()
 """All supervisors in this process, so that one does not mistake another's children for orphans."""
 
 

@@ -59,7 +59,7 @@ class KillTimer:
         deletes: Another timer, which this one deletes instead of sending a signal.
     """
 
-    def __init__(self, number: int = signal.SIGKILL, *, deletes: "KillTimer | None" = None) -> None:
+    def __init__(self, number: int = signal.SIGKILL, *, deletes: KillTimer | None = None) -> None:
         self._timer = ctypes.c_void_p()
         self._libc: ctypes.CDLL | None = None
         if sys.platform == "linux":

@@ -67,7 +67,7 @@ class OpQueue:
         finally:
             self._release()
 
-    async def start[T](self, op: Callable[[], Awaitable[T]], *, is_in_loop: Callable[[], bool]) -> "asyncio.Future[T]":
+    async def start[T](self, op: Callable[[], Awaitable[T]], *, is_in_loop: Callable[[], bool]) -> asyncio.Future[T]:
         """Waits for the turn, and starts a task that holds it.
 
         Args:
@@ -84,7 +84,7 @@ class OpQueue:
         """Awaits the request of an op. If the caller is cancelled, the request goes on until `close`."""
         return (await self.run(request)).result()
 
-    async def run[T](self, request: Awaitable[T]) -> "asyncio.Future[T]":
+    async def run[T](self, request: Awaitable[T]) -> asyncio.Future[T]:
         """Like `answer`, but returns the ended task, which `abort` may have cancelled."""
         task = asyncio.ensure_future(request)
         self._request = task

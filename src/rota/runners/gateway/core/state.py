@@ -62,7 +62,7 @@ class LiveJob:
 
     job: Job
     runner_id: str
-    conn: "RunnerConnection | None"
+    conn: RunnerConnection | None
     state: State
     gate: OpGate
     leased_until: float

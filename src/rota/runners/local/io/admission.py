@@ -38,7 +38,7 @@ class _Lock:
 class _Waiter:
     execution_id: str
     priority: int
-    granted: "asyncio.Future[tuple[_Lock, _Lock]]"
+    granted: asyncio.Future[tuple[_Lock, _Lock]]
 
 
 class Admission:

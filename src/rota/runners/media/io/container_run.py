@@ -199,7 +199,7 @@ def _limited(tool: str, argv: Sequence[str], *, timeout_s: float, file_bytes: in
     return ["prlimit", "--core=0", f"--cpu={cpu_limit_s(timeout_s)}", f"--fsize={file_bytes}", "--", tool, *argv]
 
 
-async def _stop(running: "asyncio.Task[CommandExit]") -> None:
+async def _stop(running: asyncio.Task[CommandExit]) -> None:
     """Cancels a command that is still running, and waits until its processes are gone."""
     if running.cancel():
         _, cancelled = await run_shielded(asyncio.wait([running]))

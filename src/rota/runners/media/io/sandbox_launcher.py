@@ -123,7 +123,7 @@ def _leave_network() -> None:
             file.write(text)
 
 
-def _landlock(options: "dict[str, list[str]]") -> None:
+def _landlock(options: dict[str, list[str]]) -> None:
     abi = landlock_abi()
     if abi == 0:
         raise OSError("Landlock is not available")

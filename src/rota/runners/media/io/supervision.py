@@ -44,7 +44,7 @@ class RunningTool(Protocol):
     """A tool that a launcher has started. See `rota.runners.media.io.native`."""
 
     @property
-    def exited(self) -> "asyncio.Future[Any]":
+    def exited(self) -> asyncio.Future[Any]:
         """Done when the tool has exited. Wait for it with `asyncio.wait`, which does not cancel it."""
         ...
 
@@ -120,7 +120,7 @@ async def admit(argv: Sequence[str], bytes_left: Callable[[], int]) -> int:
 
 
 async def supervise(
-    exited: "asyncio.Future[Any]",
+    exited: asyncio.Future[Any],
     *,
     timeout_s: float,
     bytes_left: Callable[[], int],

@@ -44,7 +44,7 @@ def main() -> None:
         sys.exit(FAILED)
 
 
-def _mount_privately(mounts: "dict[str, str]") -> None:
+def _mount_privately(mounts: dict[str, str]) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
 
     def check(name: str, result: int) -> None:

@@ -173,7 +173,7 @@ class SupervisedContainer:
         self._supervisor = Supervisor(process, None if limits is None else limits.pids)
         self._monitor = None if limits is None else Monitor(process.pid, limits)
 
-    async def _end_command(self, supervisor: Supervisor, watchers: Sequence["asyncio.Task[None]"]) -> None:
+    async def _end_command(self, supervisor: Supervisor, watchers: Sequence[asyncio.Task[None]]) -> None:
         supervisor.discard_output()
         await supervisor.kill_command()
         await cancel_and_wait(watchers)

@@ -67,7 +67,7 @@ class Supervisor:
         if self._ready.result() is None:
             raise unavailable(f"The container cannot be started: {self.failure}.")
 
-    def start(self, frame: bytes, outputs: Sequence[OnOutput]) -> "asyncio.Future[Report | None]":
+    def start(self, frame: bytes, outputs: Sequence[OnOutput]) -> asyncio.Future[Report | None]:
         """Sends a run frame. The result is the report of the command's exit, or `None` if the connection ends first."""
         assert self._exited is None and self.failure is None, "a container runs one command at a time"
         self._outputs, self._output_error = dict(zip(frames.OUTPUTS, outputs, strict=False)), None
@@ -108,7 +108,7 @@ class Supervisor:
                 await asyncio.wait([self._frame_reader, self._stderr_reader])
         return self.process.returncode is not None
 
-    def _ask(self, frame: bytes) -> "asyncio.Future[Report | None]":
+    def _ask(self, frame: bytes) -> asyncio.Future[Report | None]:
         self._answers.append(asyncio.get_running_loop().create_future())
         self._stdin.write(frame)
         return self._answers[-1]

@@ -78,8 +78,8 @@ class SocketConnection:
         *,
         token: str | None,
         tls: ssl.SSLContext | None,
-        on_message: Callable[["SocketConnection", ServerMessage], Awaitable[None]],
-        on_close: Callable[["SocketConnection", str | NoBroker], None],
+        on_message: Callable[[SocketConnection, ServerMessage], Awaitable[None]],
+        on_close: Callable[[SocketConnection, str | NoBroker], None],
     ) -> None:
         self.number = number
         self.address = address

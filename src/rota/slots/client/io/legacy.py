@@ -125,7 +125,7 @@ class LegacyConnection:
         finally:
             await self._session.close()
 
-    def _task(self, work: "asyncio._CoroutineLike[None]") -> asyncio.Task[None]:
+    def _task(self, work: asyncio._CoroutineLike[None]) -> asyncio.Task[None]:
         return asyncio.get_running_loop().create_task(work)
 
     def _new_session(self) -> aiohttp.ClientSession:

@@ -183,7 +183,7 @@ class Commands:
         taken = set(self._slots.values())
         return next((number for number in service.slot_numbers if (service.waitgroup, number) not in taken), None)
 
-    def _launch(self, job: "_Job") -> None:
+    def _launch(self, job: _Job) -> None:
         self._running[job.id] = job.running
         self._idle.clear()
         if self._watching is None:
@@ -199,7 +199,7 @@ class Commands:
             self._waiting.add(waiting)
             waiting.add_done_callback(self._waiting.discard)
 
-    async def _run_later(self, job: "_Job") -> None:
+    async def _run_later(self, job: _Job) -> None:
         try:
             subreaper = await self._subreapers.take()
         except SubreaperDied as error:
@@ -210,7 +210,7 @@ class Commands:
             return
         self._run(job, subreaper)
 
-    def _run(self, job: "_Job", subreaper: Subreaper) -> None:
+    def _run(self, job: _Job, subreaper: Subreaper) -> None:
         self._record.began(job.subject)
 
         def on_done(receipt: Receipt) -> None:
@@ -223,7 +223,7 @@ class Commands:
         except OSError as error:
             on_done(_no_descriptors(error))
 
-    def _finish(self, job: "_Job", receipt: Receipt) -> None:
+    def _finish(self, job: _Job, receipt: Receipt) -> None:
         self._scratch.give_back(job.folder)
         del self._running[job.id]
         self._slots.pop(job.id, None)

@@ -88,7 +88,7 @@ class LegacyRoutes:
             return PlainTextResponse("All slots are taken.\n", 503)
         return JSONResponse({"token": session.job_id})
 
-    def take(self, token: str) -> "_Session | None":
+    def take(self, token: str) -> _Session | None:
         """Consumes a token and returns its session, or `None` if the token is unknown."""
         return self._tokens.pop(token, None)
 
@@ -101,7 +101,7 @@ class LegacyRoutes:
 class _Session:
     """A broker connection that lasts from the request for a token until the end of its command."""
 
-    def __init__(self, server: ExecServer, tokens: dict[str, "_Session"]) -> None:
+    def __init__(self, server: ExecServer, tokens: dict[str, _Session]) -> None:
         self.job_id = uuid4().hex
         self.ended = asyncio.Event()
         self.receipt: Receipt | None = None

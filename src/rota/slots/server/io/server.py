@@ -85,7 +85,7 @@ class ExecServer:
         listen: Listen,
         runner: MakeRunner,
         *,
-        routes: Callable[["ExecServer"], Sequence[BaseRoute]] | None = None,
+        routes: Callable[[ExecServer], Sequence[BaseRoute]] | None = None,
     ) -> None:
         self.check_listen(listen.host, listen.token)
         self.broker = broker

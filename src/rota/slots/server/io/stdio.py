@@ -64,7 +64,7 @@ class Stdio:
             self._stdout = Drain(stdout, command.take_stdout)
 
     @classmethod
-    def open(cls, command: Command, routes: Routes, pipe_client: PipeClient) -> "tuple[Stdio, tuple[int, int, int]]":
+    def open(cls, command: Command, routes: Routes, pipe_client: PipeClient) -> tuple[Stdio, tuple[int, int, int]]:
         """Opens the streams that a job specifies.
 
         Returns:

@@ -74,7 +74,7 @@ class Fork:
         status: Its exit status, once it and its descendants are gone. It is None if the server died first.
     """
 
-    def __init__(self, pid: int, server: "_Server") -> None:
+    def __init__(self, pid: int, server: _Server) -> None:
         self.pid = pid
         self.server = server
         self.status: asyncio.Future[int | None] = asyncio.get_running_loop().create_future()

@@ -9,11 +9,11 @@ from rota.io.postgres import shortage
 from rota.queue import outcomes
 lazy from rota.worker.io.execution.ctx.context import Context
 
-CURRENT: Final[ContextVar["Context | None"]] = outcomes.CONTEXT
+CURRENT: Final[ContextVar[Context | None]] = outcomes.CONTEXT
 """The context of the job that runs here. Whatever calls a handler sets it in the job's own context variables."""
 
 
-def current() -> "Context":
+def current() -> Context:
     """Returns the context of the running job, in a task and in any function that it calls.
 
     A task that is called directly, outside any job, gets a placeholder: `progress` does nothing, `should_stop` is

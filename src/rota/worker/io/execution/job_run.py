@@ -135,7 +135,7 @@ class WorkerServices:
     sessions: Callable[[], Sessions] | None = None
     hooks: ActiveHooks = NO_ACTIVE_HOOKS
     steps: SharedSteps | None = None
-    session_fields: "Callable[[JobRun], dict[str, Any]]" = lambda _: {}
+    session_fields: Callable[[JobRun], dict[str, Any]] = lambda _: {}
     pid: int = field(default_factory=os.getpid)
 
     def end_if_forked(self) -> None:

@@ -50,7 +50,7 @@ class RunnerWaits:
         self._changed = asyncio.Event()
         self._variables = copy_context()
 
-    def session_fields(self, run: "JobRun") -> dict[str, Any]:
+    def session_fields(self, run: JobRun) -> dict[str, Any]:
         """Returns the fields of `SessionRequest` through which a run lends its slot, if it can."""
         if run.in_thread or not self.planner.look_ahead.applies_to(run.job.kind):
             return {}
@@ -62,7 +62,7 @@ class RunnerWaits:
         }
 
     @asynccontextmanager
-    async def _waiting(self, run: "JobRun", session: RunnerWait) -> AsyncIterator[None]:
+    async def _waiting(self, run: JobRun, session: RunnerWait) -> AsyncIterator[None]:
         """Lends a run's slot during a block, and then waits until the run has it back."""
         loop, job, kind = asyncio.get_running_loop(), run.job, run.handler.kind
         # A job that starts again would repeat its earlier sessions.
@@ -114,12 +114,12 @@ class RunnerWaits:
         # The planner may start other jobs, which must not inherit the context variables of this one.
         self._variables.copy().run(self.to_planner, event)
 
-    def _lend(self, run: "JobRun", wait: Wait) -> None:
+    def _lend(self, run: JobRun, wait: Wait) -> None:
         self._report(events.WaitBegan(wait))
         self._resumed[run.job.lease] = asyncio.Event()
         self._changed.set()
 
-    async def _take_back(self, run: "JobRun", wait: Wait, hold_s: float) -> None:
+    async def _take_back(self, run: JobRun, wait: Wait, hold_s: float) -> None:
         """Waits for a slot. After `hold_s`, the job exceeds the limit, so that its open session does not expire."""
         resumed = self._resumed[run.job.lease]
         self._report(events.SlotWanted(wait))

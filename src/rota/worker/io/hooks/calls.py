@@ -48,7 +48,7 @@ class HookCall:
         on_timeout: Replaces the warning about a slow step.
     """
 
-    on_timeout: Callable[["HookCall"], None] | None = None
+    on_timeout: Callable[[HookCall], None] | None = None
 
     def __init__(self, hook: Hook, *args: Any, slow_s: float) -> None:
         self.hook = hook

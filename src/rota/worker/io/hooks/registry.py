@@ -25,7 +25,7 @@ _YIELDS_TO: Final = {
 }
 _CONTEXTLIB_WRAPPERS: Final = [wrap(print).__code__ for wrap in cast("Any", (contextmanager, asynccontextmanager))]
 """The code of the functions that these decorators return, which is the same whatever they decorate."""
-_registered: Final[dict[tuple[HookType, ModulePath, str], list["Hook"]]] = {}
+_registered: Final[dict[tuple[HookType, ModulePath, str], list[Hook]]] = {}
 """The hooks of all apps in this process, by their type, the module that registered them, and their name."""
 
 
@@ -59,7 +59,7 @@ class Hooks:
     lifespan: tuple[Hook, ...] = ()
 
     @classmethod
-    def of(cls, hooks: Iterable[Hook]) -> "Hooks":
+    def of(cls, hooks: Iterable[Hook]) -> Hooks:
         """Groups hooks by their type."""
         every = tuple(hooks)
         return cls(every, **{name: tuple(hook for hook in every if hook.path.type == name) for name in _PARAMETERS})

@@ -97,7 +97,7 @@ class Watchdog:
             log.warning("there is no warden: a handler may hold the interpreter beyond its lease", error=str(error))
         self._failed = True
 
-    def _send_config(self, process: "subprocess.Popen[bytes]") -> None:
+    def _send_config(self, process: subprocess.Popen[bytes]) -> None:
         """Sends the configuration on stdin. It includes a password, and arguments are visible to other users."""
         log_format, log_level = log_settings()
         config: dict[str, Any] = {

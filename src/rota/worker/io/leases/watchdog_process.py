@@ -149,7 +149,7 @@ def main(pipe: int, state: int, worker: int, log_format: str) -> None:
             give_back.expire()
 
 
-def watch_worker(pipe: int, state: int, worker: int, log_format: str, give_back: "GiveBack") -> None:
+def watch_worker(pipe: int, state: int, worker: int, log_format: str, give_back: GiveBack) -> None:
     """The loop of `main`."""
     watch, sample, prepare_at = Watch(), dict[int, int](), inf
     while os.getppid() == worker:
@@ -201,7 +201,7 @@ class Snapshot(NamedTuple):
     whole: bool
 
     @classmethod
-    def of(cls, state: bytes) -> "Snapshot":
+    def of(cls, state: bytes) -> Snapshot:
         """Parses the shared memory."""
         entries = ENTRY.iter_unpack(state[ID_BYTES:OVERFLOW_AT])
         apart = [(job_id.hex(), thread) for job_id, thread in entries if any(job_id)]

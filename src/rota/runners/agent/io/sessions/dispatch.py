@@ -98,7 +98,7 @@ class OpDispatcher(ABC):
         """Frees the session's resources. No op is running."""
 
 
-async def stop_task(task: "asyncio.Task[Any]") -> None:
+async def stop_task(task: asyncio.Task[Any]) -> None:
     """Cancels a task unless it is done, and waits for its end even if the caller is cancelled meanwhile."""
     if task.cancel():
         _, interrupted = await run_shielded(asyncio.wait([task]))
@@ -106,7 +106,7 @@ async def stop_task(task: "asyncio.Task[Any]") -> None:
             raise asyncio.CancelledError
 
 
-async def stop_all(tasks: "list[asyncio.Task[None]]") -> None:
+async def stop_all(tasks: list[asyncio.Task[None]]) -> None:
     """Stops several tasks like `stop_task`."""
     await asyncio.gather(*map(stop_task, tasks))
 

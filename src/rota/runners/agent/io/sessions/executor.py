@@ -145,7 +145,7 @@ class SessionExecutor:
             await asyncio.wait(set(self._tasks))
         await self._scratch.close()
 
-    async def _end(self, session: "_Session | None", command: EndSession) -> None:
+    async def _end(self, session: _Session | None, command: EndSession) -> None:
         if session is not None:
             await session.end(command.grace_s)
         self._audit_log.write("session ended", job_id=command.job_id, epoch=command.epoch, reason=command.reason)

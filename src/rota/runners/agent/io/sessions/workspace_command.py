@@ -76,7 +76,7 @@ class WorkspaceCommand:
         return ended
 
     async def _supervise(
-        self, container: Container, argv: Sequence[str], timeout_s: float, quota_watch: "asyncio.Task[None]"
+        self, container: Container, argv: Sequence[str], timeout_s: float, quota_watch: asyncio.Task[None]
     ) -> CommandExit | None:
         """Returns `None` after a plain timeout."""
         started_at = time.monotonic()

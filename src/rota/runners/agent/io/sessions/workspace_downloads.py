@@ -56,7 +56,7 @@ class Downloads:
         return ops.HydrateResult(restored=len(wanted), skipped=len(args.manifest) - len(wanted))
 
     async def _download(
-        self, target: "_Target", source: ops.StageArgs | ops.ManifestEntry, on_bytes: OnBytes
+        self, target: _Target, source: ops.StageArgs | ops.ManifestEntry, on_bytes: OnBytes
     ) -> ops.TransferResult:
         quota = self._files.quota
         if isinstance(source, ops.StageArgs) and source.max_bytes <= quota.bytes_max:
@@ -113,7 +113,7 @@ class _Hydration:
     def __init__(
         self,
         files: WorkspaceFiles,
-        download: "Callable[[_Target, ops.ManifestEntry, OnBytes], Awaitable[object]]",
+        download: Callable[[_Target, ops.ManifestEntry, OnBytes], Awaitable[object]],
         wanted: Mapping[str, ops.ManifestEntry],
         progress: OnProgress,
     ) -> None:

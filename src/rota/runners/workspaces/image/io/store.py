@@ -31,7 +31,7 @@ def find_image(settings: Settings) -> Image | None:
     return store.image(settings.runner_image) if settings.runner_image else store.recorded(CURRENT)
 
 
-def store_of(settings: Settings) -> "ImageStore":
+def store_of(settings: Settings) -> ImageStore:
     """Returns the store that the settings name."""
     if settings.runner_image_store:
         return ImageStore(path_of(settings.runner_image_store))

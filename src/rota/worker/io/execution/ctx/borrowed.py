@@ -39,7 +39,7 @@ class ConnectionHost(Protocol):
 
     handler: Handler
     stop_seen: bool
-    borrowed: "set[BorrowedConnection] | None"
+    borrowed: set[BorrowedConnection] | None
 
     def should_stop(self) -> bool:
         """Returns whether the job must stop, and records that the handler has seen that."""

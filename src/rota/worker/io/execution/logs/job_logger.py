@@ -48,7 +48,7 @@ class JobLogger(Events):
     keep: Keep = _keep_nothing
     get_steps: GetSteps | None = None
 
-    def bind(self, **fields: Any) -> "JobLogger":
+    def bind(self, **fields: Any) -> JobLogger:
         """Returns a logger that adds these fields to every record."""
         return JobLogger(self.name, {**self.fields, **fields}, {**self.own, **fields}, self.keep, self.get_steps)
 

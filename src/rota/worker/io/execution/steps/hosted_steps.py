@@ -33,7 +33,7 @@ class HostedSteps:
     replays = False
     runs_alone = False
 
-    def __init__(self, host: "Host", job: ClaimedJob, random: Random) -> None:
+    def __init__(self, host: Host, job: ClaimedJob, random: Random) -> None:
         self.host = host
         self.job = job
         self.compensates = host.handler.kind.compensate
@@ -216,7 +216,7 @@ class LocalSteps(HostedSteps):
     runs_alone = True
 
     def __init__(
-        self, host: "Host", job: ClaimedJob, *, store: LocalStore, random: Random, replays: bool = False
+        self, host: Host, job: ClaimedJob, *, store: LocalStore, random: Random, replays: bool = False
     ) -> None:
         super().__init__(host, job, random)
         self.replays = replays

@@ -31,7 +31,7 @@ QUERY_S: Final = 1.0
 
 @dataclass(slots=True)
 class _Entry:
-    run: "JobRun"
+    run: JobRun
     report: Idle
     since: float
     progressed_at: float
@@ -70,7 +70,7 @@ class IdleRuns:
         leases: LockedLeaseTable,
         random: Random,
         *,
-        suspects: Container["JobRun"],
+        suspects: Container[JobRun],
         lacks_connections: Callable[[], bool],
     ) -> None:
         self.in_test = False
@@ -90,13 +90,13 @@ class IdleRuns:
         self._changed = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
 
-    def request(self, run: "JobRun", request: Idle | Resume, reply: Reply) -> None:
+    def request(self, run: JobRun, request: Idle | Resume, reply: Reply) -> None:
         """Takes a run's request, which replaces its previous one."""
         if isinstance(request, Idle) and request.patience_s and run.handler.kind.at_most_once:
             request = structs.replace(request, must_stay=True)
         self._variables.copy().run(self._request, run, request, reply)
 
-    def _request(self, run: "JobRun", request: Idle | Resume, reply: Reply) -> None:
+    def _request(self, run: JobRun, request: Idle | Resume, reply: Reply) -> None:
         lease, now = run.job.lease, lease_clock()
         if (entry := self._entries.get(lease)) is None:
             if isinstance(request, Resume) or run.task is None:
@@ -131,7 +131,7 @@ class IdleRuns:
             entry.run.timeout.resume(restart=entry.resume is not None and entry.resume.after_event)
         self._answer(entry, None)
 
-    def ended(self, run: "JobRun") -> None:
+    def ended(self, run: JobRun) -> None:
         """Forgets a run. The planner forgets its wait with its completion."""
         self.resumed(run.job.lease)
 

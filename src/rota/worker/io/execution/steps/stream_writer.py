@@ -51,7 +51,7 @@ class StreamBuffer:
         refusals: How often the database has refused this run's items with an error that is not a data error.
     """
 
-    def __init__(self, lease: Lease, writer: "StreamWriter", loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, lease: Lease, writer: StreamWriter, loop: asyncio.AbstractEventLoop) -> None:
         self.append: Append | None = None
         self.refusals = 0
         self._lease = lease
