@@ -1,5 +1,6 @@
 """The statements that a sender and the result backend send, without a worker."""
 
+import json
 import math
 import shutil
 import tempfile
@@ -241,12 +242,13 @@ def test_a_send_notifies_an_idle_worker_even_if_it_has_muted_the_task(shop, sent
     with psycopg.connect(shop.dsn, autocommit=True) as listener:
         listener.execute("LISTEN rota_wake")
         listener.execute(
-            "INSERT INTO rota.waiting (holder, kinds, until, muted, muted_until) "
-            "VALUES ('w', '{idle,muted}', now() + '1 hour', '{muted}', now() + '1 hour')"
+            "INSERT INTO rota.waiting (holder, kinds, no_slot, until, muted, muted_until) "
+            "VALUES ('w', '{idle,muted}', '{}', now() + '1 hour', '{muted}', now() + '1 hour')"
         )
         for name in ("other", "muted", "idle", "idle"):
             shop.s(name).delay()
-        assert [note.payload for note in listener.notifies(timeout=WAIT_S, stop_after=2)][:2] == ["muted", "idle"]
+        offers = [json.loads(note.payload) for note in listener.notifies(timeout=WAIT_S, stop_after=2)]
+        assert [(task, workers) for task, workers, _ in offers[:2]] == [("muted", ["w"]), ("idle", ["w"])]
 
 
 def test_polls_open_no_connection_and_call_on_interval_at_its_own_interval(shop, monkeypatch):

@@ -43,7 +43,7 @@ ACCESS_TO_ENQUEUE = """
 
 def become_the_next_release(patch):
     edited = [
-        replace(each, text=each.text.replace(*CHANGES[each.name], 1)) if each.name in CHANGES else each
+        replace(each, source=each.source.replace(*CHANGES[each.name], 1)) if each.name in CHANGES else each
         for each in schema_source._read()
     ]
     added = [migrate.Migration(len(STEPS) + n, f"next{n}", "") for n in (1, 2)]

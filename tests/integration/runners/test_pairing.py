@@ -12,7 +12,7 @@ import pytest
 from rota.errors import RunnerError
 from rota.io.net.tls import trusted
 from rota.runners.agent.address import parse_gateway
-from rota.runners.agent.io.identity import FILE_NAME, PENDING_NAME, read_identity
+from rota.runners.agent.io.identity import FILE_NAME, PENDING_NAME, _parse_key, read_identity
 from rota.runners.agent.io.pairing import pair
 from rota.runners.gateway.io.main import Replica
 from tests.integration.programs import ROTA, nothing_runs, running
@@ -78,7 +78,7 @@ async def test_a_pairing_whose_response_was_lost_is_completed_with_the_same_code
     )
     assert made.device_id == registered.device_id and await devices.devices(ACME) == [registered]
     assert read_identity(tmp_path) == made and not (tmp_path / PENDING_NAME).exists()
-    async with connected(replica, Device(made.device_id, made.key).auth()):
+    async with connected(replica, Device(made.device_id, _parse_key(made.private_key)).auth()):
         pass
 
 

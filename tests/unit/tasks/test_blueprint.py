@@ -101,7 +101,7 @@ def test_tasks_of_another_blueprint_can_be_scheduled_and_follow_a_failure(bluepr
     app = make_app(blueprint, package)
     app.cron("@daily")(clean)
     assert [app._handlers["risky"].kind.on_failure] == list(app._passes) == [f"{__name__}.clean"]
-    assert not make_app(package).passes
+    assert not make_app(package)._passes
 
 
 def test_each_app_of_a_factory_gets_the_jobs_of_its_test_and_of_its_own_jobs(blueprint, send):
