@@ -58,20 +58,14 @@ class Command(click.Command):
         return [env_file.OPTION]
 
 
-class PassThroughCommand(Command):
-    """A command whose first argument names a program. The words after it belong to that program.
+class DashedArgumentsCommand(Command):
+    """A command whose arguments may begin with a dash. Only a word that is exactly one of its options is an option.
 
-    The exceptions are words that are exactly one of the command's own options. The usual parser cannot be left to
-    decide, because it would find its `-o` inside the program's `-show_format`.
+    The usual parser cannot be left to decide, because it would find `-o` inside `-show_format`, and `-h` inside `-2h`.
     """
-
-    def _shared_params(self, own: Sequence[click.Parameter]) -> list[click.Parameter]:
-        """After the command's name, `--env-file` belongs to the program."""
-        return []
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parses the command's own options, and takes all other words as arguments."""
-        ctx.help_option_names = ["--help"]  # `-h` belongs to the program too.
         takes_value = {
             name: not param.is_flag
             for param in self.get_params(ctx)
@@ -79,6 +73,18 @@ class PassThroughCommand(Command):
             for name in (*param.opts, *param.secondary_opts)
         }
         return super().parse_args(ctx, options_first(args, takes_value))
+
+
+class PassThroughCommand(DashedArgumentsCommand):
+    """A command whose first argument names a program. The words after it belong to that program."""
+
+    def _shared_params(self, own: Sequence[click.Parameter]) -> list[click.Parameter]:
+        """After the command's name, `--env-file` belongs to the program."""
+        return []
+
+    def get_help_option_names(self, ctx: click.Context) -> list[str]:
+        """So does `-h`."""
+        return ["--help"]
 
 
 @dataclass(frozen=True, slots=True)

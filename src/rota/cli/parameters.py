@@ -15,6 +15,14 @@ import click
 from rota.reflection.introspection import signature_of
 
 
+class _IntRange(click.IntRange):
+    name = "integer"  # for "'x' is not a valid integer"
+
+
+class _FloatRange(click.FloatRange):
+    name = "number"
+
+
 class _Declared:
     """A parameter as its annotation declares it.
 
@@ -45,7 +53,7 @@ class _Declared:
 
     def _click_type(self, item: Any) -> Any:
         if self._range != (None, None):
-            range_type: Any = click.IntRange if item is int else click.FloatRange
+            range_type: Any = _IntRange if item is int else _FloatRange
             return range_type(*self._range)
         if item is Path:
             return click.Path(path_type=Path)

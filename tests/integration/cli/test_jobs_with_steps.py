@@ -54,8 +54,10 @@ async def test_a_signal_is_sent_once_and_a_misspelled_name_causes_a_warning(jobs
     assert "value -5, and continues" in rota("jobs", "signal", job_id, "approval", "-5")
     assert json.loads(rota("jobs", "signal", job_id, "approval", "--json", status=1))["sent"] is False
     rota("jobs", "signal", job_id, "code", "42", "--text")
+    rota("jobs", "signal", job_id, "shift", "-2h")
     stored = {step.name: step.result for step in (await jobs.store.steps.load(job_id)).steps}
     assert (stored["aproval"], stored["approval"], stored["code"]) == ("true", "-5", '"42"')
+    assert stored["shift"] == '"-2h"', "the h is not the option -h"
     unsignalled = await jobs.awaiting_approval(kind="refund")
     rota("jobs", "cancel", job_id, unsignalled)
     assert "the job has ended" in rota("jobs", "signal", job_id, "late", status=1)

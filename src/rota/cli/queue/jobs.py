@@ -7,7 +7,7 @@ from uuid import UUID
 
 from rich.text import Text
 
-from rota.cli.commands import Group
+from rota.cli.commands import DashedArgumentsCommand, Group
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Argument, Option
 from rota.cli.queue import moving, signals, streams
@@ -286,8 +286,8 @@ def retry(  # noqa: PLR0917 - the options of a command
     run_on_store(work, dsn=dsn, schema=schema, ids=ids or ())
 
 
-app.command(short_help="Send a signal to a job.", context_settings={"ignore_unknown_options": True})(signals.signal)
-app.command(short_help="Send a message to a job.", context_settings={"ignore_unknown_options": True})(signals.send)
+app.command(short_help="Send a signal to a job.", cls=DashedArgumentsCommand)(signals.signal)
+app.command(short_help="Send a message to a job.", cls=DashedArgumentsCommand)(signals.send)
 app.command(short_help="Print what a job emits, until it ends.")(streams.stream)
 app.command(short_help="Change the queue, priority or start time of queued jobs.")(moving.move)
 
