@@ -49,6 +49,16 @@ async def test_the_failed_step_of_an_older_release_is_read_from_the_error(queue,
     assert await states(queue, lease.job_id) == {"handled": "failed", name: "waiting", "undo": "done"}
 
 
+async def test_of_two_steps_that_the_error_could_name_the_failed_one_counts(queue):
+    lease = await started(queue)
+    await write_all(queue, Succeeded(lease, "a b", 1, "1"), failed(lease, "a  b", 2))
+    await write(queue, Succeeded(lease, "undo", 3, "1"))
+    await queue.finish_one(lease, Outcome.FAILED, error="StepFailed: Step 'a b' failed after 1 try: down")
+    await as_of_an_older_release(queue)
+    await retry(queue, lease.job_id, keep_steps=True)
+    assert await states(queue, lease.job_id) == {"a b": "done", "a  b": "waiting", "undo": "done"}
+
+
 async def test_a_dependent_of_an_older_release_keeps_its_time(queue):
     start = queue.at(DAY_S)
     first, dependent = await cancelled_dependent(queue, run_after=start)

@@ -154,6 +154,18 @@ async def test_an_interrupted_undo_needs_a_choice(queue):
     assert await states(queue, lease.job_id) == {"flight": "done", "hotel": "waiting"}
 
 
+@pytest.mark.parametrize(("missed_turn", "outcome"), [(None, "needs_choice"), (2, "queued")])
+async def test_an_interrupted_step_needs_no_choice_if_its_branch_missed_the_failure(queue, missed_turn, outcome):
+    lease = await started(queue)
+    await write(queue, Succeeded(lease, "flight", 1, "1", turn=1, after_turn=0))
+    await write(queue, failed(lease, "hotel", 2, turn=2, after_turn=0))
+    await write(queue, Succeeded(lease, "car", 3, "1", turn=3, after_turn=0))
+    queue.advance(1)
+    await write(queue, Begin(lease, "insure", 4, after_turn=3, missed_turn=missed_turn))
+    await queue.finish_one(lease, Outcome.FAILED, failed_step="hotel")
+    assert await retry(queue, lease.job_id) == outcome
+
+
 @pytest.mark.parametrize("sleeps_afterwards", [False, True])
 @pytest.mark.parametrize(("after_turn", "outcome"), [(2, "needs_choice"), (1, "queued")])
 async def test_a_spawn_needs_a_choice_if_it_followed_the_failure(queue, after_turn, outcome, sleeps_afterwards):

@@ -10,6 +10,8 @@ from rota.errors import SchemaError
 from rota.io.postgres import migrate, migration_sql, schema_source
 from rota.io.postgres.database import Target
 from rota.io.postgres.upgrade import Options
+from tests.integration.io.test_online_upgrade import connected
+from tests.integration.programs import WAIT_S
 from tests.old_schemas import install_release
 
 STEPS = migrate.migrations("rota")
@@ -70,6 +72,20 @@ async def test_only_changes_are_installed_and_an_older_release_does_not_undo_the
         assert notifies == [True, False, False]
         replaced = {name for name, _ in set(conn.execute(VERSIONS)) - before}
         assert replaced == {"deliver_signal", "check_signal", "runner_credits"}
+
+
+async def test_waiting_for_a_vacuum_before_replacing_a_trigger_blocks_no_writer(migrated_dsn, monkeypatch):
+    become_the_next_release(monkeypatch)
+    waiting = """
+        SELECT mode FROM pg_locks JOIN pg_database AS d ON d.oid = database
+        WHERE datname = current_database() AND relation = 'rota.pending_signals'::regclass AND NOT granted"""
+    async with asyncio.TaskGroup() as tasks, connected(migrated_dsn) as vacuum, vacuum.transaction():
+        await vacuum.execute("LOCK rota.pending_signals IN SHARE UPDATE EXCLUSIVE MODE")
+        tasks.create_task(migrate.up(Target(migrated_dsn)))
+        async with asyncio.timeout(WAIT_S):
+            while not (mode := await vacuum.fetchval(waiting)):
+                await asyncio.sleep(0.02)
+    assert mode == "ShareUpdateExclusiveLock"
 
 
 def test_an_older_script_leaves_a_schema_that_a_later_release_has_created(dsn, monkeypatch):
