@@ -188,7 +188,7 @@ async def taken_over(
                 yield job, [one, two]
                 go.set()
                 await bench.ends(job)
-                await until(lambda: not one.stops.waiting)
+                await until(lambda: not one._stops.waiting)
     finally:
         await second_app.stop()
 

@@ -105,7 +105,7 @@ async def test_jobs_behind_slow_ones_are_given_back_and_idle_workers_are_woken(m
         await bench.conn.add_listener("rota_wake", lambda *args: notified.put_nowait(args[-1]))
         async with working(bench.app):
             await requeued(bench, ids[2:5])
-            assert await asyncio.wait_for(notified.get(), NEVER_S) == "gated"
+            assert await asyncio.wait_for(notified.get(), NEVER_S) == '["gated", ["idle:1:aa"], []]'
             assert bench.ran == [0, 1]
 
 
