@@ -208,12 +208,12 @@ async def test_an_overlap_is_measured_if_a_holder_ignores_its_deadline(
     async with taken_over(bench, migrated_dsn, lease_s=1.0) as (job, workers):
         started = (await bench.row(job)).started_at
         assert await bench.overlap_s(job) == 0, "the first holder has not reported yet"
-    assert workers[0].stops.overlap_seconds_total > 0
-    assert workers[1].stops.overlap_seconds_total == 0
+    assert workers[0]._stops.overlap_seconds_total > 0
+    assert workers[1]._stops.overlap_seconds_total == 0
     lost, done = await bench.tries(job)
     assert (lost.ended, done.ended) == ("lost", "done")
     assert started is not None and lost.stopped_at is not None and lost.stopped_at > started
-    assert await bench.overlap_s(job) == pytest.approx(workers[0].stops.overlap_seconds_total, abs=0.001)
+    assert await bench.overlap_s(job) == pytest.approx(workers[0]._stops.overlap_seconds_total, abs=0.001)
 
 
 async def test_a_holder_that_loses_its_lease_reports_when_it_stopped(
