@@ -1,5 +1,7 @@
 """Simulations of the claim planner: fixed seeds and mutations. Replay one with `./dev sim claims SEED`."""
 
+from math import inf
+
 import pytest
 
 from rota.worker.claiming import by_task, offers, prefetch
@@ -10,7 +12,7 @@ from rota.worker.claiming.planner import Planner
 from rota.worker.claiming.wake_ups import WakeUps
 from tests.reference.rows import ReferenceRows
 from tests.simulation.checks import InvariantViolation
-from tests.simulation.mutations import Mutation, method
+from tests.simulation.mutations import Mutation, around, method
 from tests.simulation.plays import CLAIMS, name_of
 
 
@@ -22,6 +24,12 @@ def ignores_full(wake_ups, kind, part, *, now, notified=WakeUps.notified):
     return notified(wake_ups, kind, "bystander" if part == "full" else part, now=now)
 
 
+def without_timer(original, planner, *args, **options):
+    statement = original(planner, *args, **options)
+    planner.wake_at = inf
+    return statement
+
+
 MUTATIONS = (
     Mutation("wake-ups", "a late commit finds the full workers idle", method(WakeUps, "notified", ignores_full)),
     Mutation("wake-ups", "a reply erases a notification", method(DueJobs, "begin_claim", nothing)),
@@ -30,7 +38,7 @@ MUTATIONS = (
     Mutation("wake-ups", "the standby does not step in", method(offers, "STANDBY_S", 60)),
     Mutation("prefetch", "idle workers are ignored", method(ReferenceRows, "may_prefetch", lambda *_: True)),
     Mutation("idle", "the reserve stays closed", method(Competition, "reserve_claim", nothing)),
-    Mutation("idle", "no timer is set", method(Planner, "_wake_by", nothing)),
+    Mutation("idle", "no timer is set", around(Planner, "next", without_timer)),
     Mutation("priority", "kinds do not compete", method(Competition, "begin_round", lambda *_, **__: frozenset())),
     Mutation("priority", "a short claim ignores other kinds", method(by_task, "at_least", lambda one, _: one)),
     Mutation("starvation", "the line does not move", method(Slots, "had_turn", nothing)),

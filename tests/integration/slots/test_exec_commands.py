@@ -198,7 +198,7 @@ async def test_a_command_stalls_only_without_output_and_cpu_time(tmp_path: Path)
 @pytest.mark.soak
 async def test_a_process_tree_over_the_memory_limit_is_terminated(tmp_path: Path) -> None:
     child = "import time; x = b'x' * 400_000_000; time.sleep(1000)"
-    hungry = f'import subprocess, sys; subprocess.run([sys.executable, "-c", "{child}"])'
+    hungry = f'import subprocess; subprocess.run([{sys.executable!r}, "-c", "{child}"])'
     config = (
         '[services.hungry]\ncommand = ["python3", "-c", "{code}"]\nargs = { code = "argument" }\n'
         'memory_max = "150 MiB"\n'
