@@ -93,7 +93,9 @@ class Site:
 
 
 def as_restored(line):
-    """Removes what changes in a trigger or a view when it is dumped and restored, as those of the releases were."""
+    """Removes what changes when a schema is dumped and restored, as those of the releases were."""
+    # PostgreSQL 18 names these constraints after their table's first name, which a dump of an older server lacks.
+    line = re.sub(r"CONSTRAINT \w+_not_null NOT NULL", "NOT NULL", line)
     if line.startswith("CREATE TRIGGER"):
         return re.sub(r"[()]", "", line)
     return re.sub(r"^( +(?:NULL|'\w*')::[\w ]+) AS \w+", r"\1", line)
