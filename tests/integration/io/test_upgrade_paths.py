@@ -50,6 +50,10 @@ def migrate():
         cursor.execute("SHOW statement_timeout")
         assert cursor.fetchone() == ("1h",)
 """
+NOT_NULL = """
+    SELECT string_agg(relname || '.' || attname, E'\\n' ORDER BY relname, attname)
+    FROM pg_attribute JOIN pg_class AS c ON c.oid = attrelid
+    WHERE relnamespace = quote_ident('{schema}')::regnamespace AND relkind = 'r' AND attnum > 0 AND attnotnull"""
 
 
 class Site:
@@ -89,13 +93,15 @@ class Site:
         argv = [self.server.binaries / "pg_dump", *options, self.admin]
         lines = subprocess.run(argv, check=True, capture_output=True, text=True).stdout.splitlines()
         assert self.sql("SELECT count(*) FROM pg_index WHERE NOT indisvalid") == "0"  # pg_dump leaves these out
-        return [as_restored(line).replace(self.role, "owner") for line in lines if not line.startswith("\\")]
+        not_null = self.sql(NOT_NULL.format(schema=self.target.schema)).splitlines()
+        restored = [as_restored(line) for line in lines if not line.startswith("\\")]
+        return [line.replace(self.role, "owner") for line in restored] + not_null
 
 
 def as_restored(line):
     """Removes what changes when a schema is dumped and restored, as those of the releases were."""
-    # PostgreSQL 18 names these constraints after their table's first name, which a dump of an older server lacks.
-    line = re.sub(r"CONSTRAINT \w+_not_null NOT NULL", "NOT NULL", line)
+    # PostgreSQL 18 also dumps whether NOT NULL was copied or inherited, which a dump of an older server does not say.
+    line = re.sub(r"( CONSTRAINT \w+_not_null)?(?<! IS) NOT NULL", "", line)
     if line.startswith("CREATE TRIGGER"):
         return re.sub(r"[()]", "", line)
     return re.sub(r"^( +(?:NULL|'\w*')::[\w ]+) AS \w+", r"\1", line)
