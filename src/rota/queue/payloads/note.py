@@ -38,6 +38,7 @@ class Note(Struct, omit_defaults=True):
         valid_as: The checksum of the rules of an annotation that has accepted the value.
         is_final: Whether a run has used the value, so that only a change of its classes may change it.
         is_required: Whether a reader that lacks one of the classes would get a wrong value.
+        is_new: Whether the previous release would misread the value; see `schema/previous_release.sql`.
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
     """
@@ -56,6 +57,7 @@ class Note(Struct, omit_defaults=True):
     valid_as: int | None = None
     is_final: bool = False
     is_required: bool = False
+    is_new: bool = False
     snapshot: Snapshot | None = None
     merge_rules: Any = None
 
