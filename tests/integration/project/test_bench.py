@@ -15,6 +15,7 @@ import pytest
 from bench.queue import main, workloads
 from bench.queue.adapters import raw, rota
 from bench.server import private_server
+from bench.values.main import LINES as VALUE_LINES
 
 pytestmark = pytest.mark.soak
 
@@ -80,6 +81,14 @@ def test_the_own_code_benchmark_compares_tasks_with_a_script(tmp_path: Path) -> 
     assert process.returncode == 0, process.stdout + process.stderr
     results = json.loads(json_file.read_text())
     assert len(results["bars"]) == 6 and all(value > 0 for value in results["medians"].values())
+
+
+def test_the_values_benchmark_measures_every_line(tmp_path: Path) -> None:
+    json_file = tmp_path / "bench.json"
+    process = run("values", "--quick", "--json", str(json_file))
+    assert process.returncode == 0, process.stdout + process.stderr
+    medians = json.loads(json_file.read_text())["medians"]
+    assert all(medians[line.key] > 0 and medians[line.base] > 0 for line in VALUE_LINES)
 
 
 def test_the_slots_benchmark_measures_commands(tmp_path: Path) -> None:
