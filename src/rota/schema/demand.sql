@@ -52,7 +52,7 @@ CREATE FUNCTION :"schema".first_due(of_kind text, most bigint)
     FROM :"schema".queued_priorities(of_kind) AS level(priority) CROSS JOIN LATERAL (
         SELECT o.id, o.tenant FROM :"schema".open_jobs AS o
         WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
-          AND o.run_after <= statement_timestamp() AND :"schema".may_claim(o, statement_timestamp(), '{}', '{}', '{}')
+          AND o.run_after <= statement_timestamp() AND :"schema".is_claimable(o, statement_timestamp(), '{}', '{}', '{}')
         ORDER BY o.run_after, o.id LIMIT most
     ) AS due
     LIMIT most
@@ -79,7 +79,7 @@ BEGIN
         FROM (SELECT o.priority, o.run_after FROM :"schema".open_jobs AS o
               WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind
                 AND o.tenant COLLATE "C" BETWEEN of_tenant AND of_tenant AND o.priority <= level
-                AND :"schema".may_claim(o, statement_timestamp(), '{}', '{}', '{}')
+                AND :"schema".is_claimable(o, statement_timestamp(), '{}', '{}', '{}')
               ORDER BY o.tenant COLLATE "C", o.priority DESC, o.run_after LIMIT most - jobs) AS next
         WHERE next.priority = level AND next.run_after <= statement_timestamp();
     END LOOP;

@@ -231,7 +231,7 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
     WHERE kind = 'rota.webhook';
 
 -- ## Upgrades (previous_release.sql)
--- The trigger check_claim refuses the claims of unsupported workers.
+-- The trigger check_claim refuses the claims of unsupported workers, and of those that would misread a value.
 --   needs, set_aside_for       Unused, and due to be dropped.
 
 -- ## Ended jobs

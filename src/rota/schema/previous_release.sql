@@ -6,14 +6,19 @@ CREATE FUNCTION :"schema".check_claim() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     IF OLD.state = 'queued' AND NEW.state = 'leased' AND OLD.place = 'worker' THEN
-        RETURN NULL;
+        -- The claim's own snapshot may lack a step or a signal that was stored just before it locked the job.
+        IF current_setting('rota.program', true) IS DISTINCT FROM '0080' OR :"schema".is_left_to_new_worker(OLD) THEN
+            RETURN NULL;
+        END IF;
     END IF;
     RETURN NEW;
 END
 $$;
--- The bound is the previous release's fragment `program`. A change of the condition makes the upgrade lock open_jobs.
+-- The bounds are the fragment `program` of the previous release, and of this one.
+-- A change of the condition makes the upgrade lock open_jobs.
 CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs FOR EACH ROW
-    WHEN (coalesce(current_setting('rota.program', true), '') COLLATE "C" < '0080')
+    WHEN (coalesce(current_setting('rota.program', true), '') COLLATE "C"
+          < CASE WHEN OLD.lease_epoch = 0 THEN '0080' ELSE '0098' END)
     EXECUTE FUNCTION :"schema".check_claim();
 
 -- ## To be dropped by the next release
@@ -63,3 +68,109 @@ CREATE FUNCTION :"schema".older_end_reason(error text) RETURNS text LANGUAGE sql
                 WHEN error ~ $$^Step ["']$$ THEN 'step_failed'
                 ELSE 'other' END
 $function$;
+
+-- ## New values, also to be dropped by the next release
+-- Release 0.7.0 ignores the notes that it does not know, and would give a task a string for a Decimal. So its workers
+-- do not claim a job that has such a value, and suspend a job that gets one while it runs.
+
+-- Whether notes have the attribute is_new of queue/payloads/note.py. jsonb writes a space after the colon.
+CREATE FUNCTION :"schema".is_new_value(notes text) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+    SELECT (notes ~ '"is_new": ?true') IS TRUE
+$$;
+
+-- Whether a job has a new value: as its payload, its metadata, a step, a signal, a message, or the result of a job that
+-- it joins or of the batch that it follows (see followed_batch.sql). The low cost keeps the plans of claims as they are.
+CREATE FUNCTION :"schema".has_new_value(of_job uuid, created timestamptz, job_notes text, trace text) RETURNS boolean
+    LANGUAGE plpgsql STABLE PARALLEL SAFE COST 1 SET enable_seqscan = off SET jit = off
+    SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    IF :"schema".is_new_value(job_notes) OR :"schema".is_new_value(substring(trace, '"[$]notes":.*')) THEN
+        RETURN true;
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM (
+            SELECT s.result_notes FROM :"schema".steps AS s WHERE s.job_id = of_job
+            UNION ALL
+            SELECT m.notes FROM :"schema".messages AS m WHERE m.job_id = of_job
+            UNION ALL
+            SELECT d.result_notes FROM :"schema".dependencies AS d WHERE d.job_id = of_job AND d.type = 'join'
+            UNION ALL
+            SELECT e.result_notes FROM :"schema".ended_jobs AS e
+            WHERE e.batch_id = (SELECT b.id FROM :"schema".batches AS b WHERE b.ended_at = created AND b.then_id = of_job)
+        ) AS stored(notes) WHERE :"schema".is_new_value(stored.notes));
+END
+$$;
+
+-- Whether the claim under way is one of 0.7.0, and must leave this job. It is inlined into is_claimable.
+CREATE FUNCTION :"schema".is_left_to_new_worker(job :"schema".open_jobs) RETURNS boolean
+    LANGUAGE sql STABLE PARALLEL SAFE AS $$
+    SELECT current_setting('rota.program', true) IS NOT DISTINCT FROM '0080'
+       AND :"schema".has_new_value(job.id, job.created_at, coalesce(job.received_notes, job.payload_notes), job.trace)
+$$;
+
+-- Its statements call this instead of is_claimable. Its poll states no program, and must not find such a job due either.
+CREATE FUNCTION :"schema".may_claim(job :"schema".open_jobs, at timestamptz, queues text[], guests text[], paused text[])
+    RETURNS boolean LANGUAGE sql STABLE PARALLEL SAFE AS $$
+    SELECT CASE WHEN :"schema".is_claimable(job, at, queues, guests, paused) IS NOT TRUE THEN false
+                WHEN current_setting('rota.program', true) = '0080' THEN true
+                ELSE NOT :"schema".has_new_value(job.id, job.created_at, coalesce(job.received_notes, job.payload_notes),
+                                                 job.trace) END
+$$;
+
+-- Its refill.sql leaves it to this function to state the program.
+CREATE FUNCTION :"schema".refill(queues text[], guests text[], kinds text[], groups integer[], leases_s double precision[],
+    kind_tries integer[], once boolean[], requested text[], most integer[], lowest integer[], places integer, holder text,
+    number bigint, arrived integer)
+    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM :"schema".refill_slots(queues, guests, kinds, groups, leases_s, kind_tries, once, requested,
+                                                      most, lowest, places, holder, number, arrived, '0080');
+END
+$$;
+
+-- Its statements for a wait, a receive and a join call this instead of add_turns. A step with a new value is stored as
+-- done, and returned as waiting. The worker suspends the job, which uses no try, and suspend_at makes it due at once.
+-- A run that has other work stays in memory instead, and would never get the value. So if it has already waited for this
+-- step, it loses its lease. When that expires, the sweep counts neither a try nor a crash, as after mark_shutdown.sql.
+CREATE FUNCTION :"schema".order_step(step :"schema".steps, of_turn bigint, of_after_turn bigint)
+    RETURNS :"schema".steps LANGUAGE plpgsql AS $$
+DECLARE
+    is_new boolean := step.state = 'done' AND :"schema".is_new_value(step.result_notes);
+BEGIN
+    IF step.state = 'done' AND step.type = 'join' THEN
+        is_new := EXISTS (SELECT FROM :"schema".dependencies AS d
+                          WHERE d.job_id = step.job_id AND d.step = step.name AND :"schema".is_new_value(d.result_notes));
+    END IF;
+    IF NOT is_new THEN
+        RETURN :"schema".add_turns(step, of_turn, of_after_turn);
+    END IF;
+    UPDATE :"schema".open_jobs AS o
+    SET leased_by = o.leased_by || ' (outdated)', interrupted_epoch = o.lease_epoch
+    WHERE o.id = step.job_id AND o.lease_epoch = step.watched_epoch;
+    UPDATE :"schema".steps AS s SET watched_epoch = o.lease_epoch FROM :"schema".open_jobs AS o
+    WHERE s.job_id = step.job_id AND s.name = step.name AND o.id = step.job_id;
+    step := :"schema".add_turns(step, NULL, of_after_turn);
+    RETURN jsonb_populate_record(step, '{"state": "waiting", "result": null, "result_notes": null, "due_at": null}');
+END
+$$;
+
+-- A run loads its stored steps without order_step, some time after its claim. So if a worker of 0.7.0 has the job, a wait
+-- that gets a new value becomes a signal that no wait has received, which is not loaded. write_wait numbers it again.
+CREATE FUNCTION :"schema".hide_new_signal() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    holders text[] := ARRAY(SELECT s.holder FROM :"schema".servers AS s WHERE s.program = 80);
+BEGIN
+    IF holders <> '{}' THEN
+        -- This waits for a claim that is under way, and makes a later one skip the job until the signal is visible.
+        PERFORM FROM :"schema".open_jobs AS o WHERE o.id = NEW.job_id FOR KEY SHARE;
+        UPDATE :"schema".steps AS s SET number = NULL FROM :"schema".open_jobs AS o
+        WHERE s.job_id = NEW.job_id AND s.name = NEW.name
+          AND o.id = NEW.job_id AND :unindexed(o.state) = 'leased' AND o.leased_by = ANY (holders);
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER hide_new_signal AFTER UPDATE OF result_notes ON :"schema".steps FOR EACH ROW
+    WHEN (OLD.state = 'waiting' AND NEW.type = 'wait' AND NOT NEW.abandoned AND :"schema".is_new_value(NEW.result_notes))
+    EXECUTE FUNCTION :"schema".hide_new_signal();

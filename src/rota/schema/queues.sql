@@ -164,11 +164,12 @@ $$;
 -- Whether a due job's conditions let a worker claim it. The worker serves `queues` (null: all), and runs the kinds
 -- `guests` only for the jobs that name one of these. `paused` is from paused_queues. It is inlined, and CASE keeps the
 -- planner from expecting few rows.
-CREATE FUNCTION :"schema".may_claim(job :"schema".open_jobs, at timestamptz, queues text[], guests text[], paused text[])
-    RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+CREATE FUNCTION :"schema".is_claimable(job :"schema".open_jobs, at timestamptz, queues text[], guests text[], paused text[])
+    RETURNS boolean LANGUAGE sql STABLE PARALLEL SAFE AS $$
     SELECT CASE WHEN job.expires_at <= at AND job.started_at IS NULL THEN false
                 WHEN job.key_stage IS NULL AND coalesce(job.order_key, job.limit_key) IS NOT NULL THEN false
                 WHEN :"schema".in_paused_queue(job.kind, job.queue, paused) THEN false
+                WHEN :"schema".is_left_to_new_worker(job) THEN false  -- see previous_release.sql
                 WHEN queues IS NULL THEN true
                 WHEN job.queue IS NULL THEN job.kind <> ALL (guests)
                 ELSE job.queue = ANY (queues) END

@@ -101,7 +101,7 @@ BEGIN
                       WHERE o.state = 'queued' AND o.kind = of_kind AND o.queue IS NOT NULL
                         AND o.queue COLLATE "C" BETWEEN q.name AND q.name
                         AND o.run_after <= statement_timestamp()
-                        AND :"schema".may_claim(o, statement_timestamp(), NULL, NULL, '{}')
+                        AND :"schema".is_claimable(o, statement_timestamp(), NULL, NULL, '{}')
                         AND (allowed ->> o.tenant) IS DISTINCT FROM '0' OFFSET 0) AS o
                   LIMIT room + CASE WHEN tenant_limit IS NULL THEN 0 ELSE 1000 END) AS due
             GROUP BY due.tenant) AS head));

@@ -34,7 +34,7 @@ RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
 $$;
 
 -- For each kind, the range of run_after in which a worker may find a job that is due by a time, or null for none. The
--- other arguments are those of may_claim. Of a guest kind, and of one whose own queue is paused, it runs only the jobs
+-- other arguments are those of is_claimable. Of a guest kind, and of one whose own queue is paused, it runs only the jobs
 -- that name a queue. Their range leaves out the older and the newer backlog of other queues.
 CREATE FUNCTION :"schema".served_spans(kinds text[], queues text[], guests text[], paused text[], due_by timestamptz)
     RETURNS tstzrange[] LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
@@ -280,7 +280,7 @@ BEGIN
                                     ELSE o.tenant END AS tenant
                   FROM :"schema".open_jobs AS o
                   WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
-                    AND o.run_after <= upper(span) AND :"schema".may_claim(o, clock, queues, guests, paused_queues)
+                    AND o.run_after <= upper(span) AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
                     AND CASE WHEN o.tenant = ANY (paused) THEN :"schema".passes_pause(o.id, o.tenant_from, pausers)
                              ELSE true END
                     AND (o.run_after, o.id) > (greatest(cursor_times[level.mark], lower(span) - interval '1 microsecond'),
@@ -292,7 +292,7 @@ BEGIN
         CROSS JOIN LATERAL (
             SELECT o.id FROM :"schema".open_jobs AS o
             WHERE o.id = due.id AND o.state || o.place = 'queuedworker' AND o.run_after <= clock
-              AND :"schema".may_claim(o, clock, queues, guests, paused_queues)
+              AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
             FOR UPDATE SKIP LOCKED
         ) AS locked
         WHERE CASE WHEN by_turns THEN coalesce(due.tenant, '') = '' ELSE true END
@@ -324,7 +324,7 @@ BEGIN
                   SELECT o.id FROM :"schema".open_jobs AS o
                   WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
                     AND o.tenant COLLATE "C" = t.tenant
-                    AND o.run_after <= clock AND :"schema".may_claim(o, clock, queues, guests, paused_queues)
+                    AND o.run_after <= clock AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
                     AND (o.run_after, o.id) > (coalesce(cursor_times[level.mark], '-infinity'),
                                                coalesce(cursor_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
                   ORDER BY o.run_after, o.id
@@ -353,13 +353,14 @@ $$;
 
 -- Leases the jobs of refill.sql, which describes the parameters. No requested job has a priority below `arrived`. As a
 -- function, it starts only the plans that it needs.
-CREATE FUNCTION :"schema".refill(queues text[], guests text[], kinds text[], groups integer[], leases_s double precision[],
+CREATE FUNCTION :"schema".refill_slots(queues text[], guests text[], kinds text[], groups integer[], leases_s double precision[],
     kind_tries integer[], once boolean[], requested text[], most integer[], lowest integer[], places integer, holder text,
-    number bigint, arrived integer)
+    number bigint, arrived integer, program text)
     RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql AS $$
 DECLARE
     ids uuid[];
 BEGIN
+    program := set_config('rota.program', program, true);
     IF requested && guests THEN
         -- The single scan of the next branch would read the backlog of other queues.
         ids := ARRAY(SELECT id FROM (
@@ -412,7 +413,7 @@ BEGIN
                 ) AS job LIMIT places
             ) AS job) AS job WHERE fits);
     END IF;
-    IF ids <> '{}' AND :state_program IS NOT NULL THEN
+    IF ids <> '{}' THEN
         RETURN QUERY
         UPDATE :"schema".open_jobs AS j
         SET :lease_terms(holder, now(), leases_s[(:kind_group)]), heartbeat_at = now(), counted = false,

@@ -294,7 +294,7 @@ CREATE TRIGGER steps_follow AFTER DELETE ON :"schema".ended_jobs REFERENCING OLD
     FOR EACH STATEMENT EXECUTE FUNCTION :"schema".follow_deleted_jobs();
 
 -- Adds its place in the order to a step that has just been written, and returns it. A waiting step has no turn yet.
-CREATE FUNCTION :"schema".order_step(step :"schema".steps, of_turn bigint, of_after_turn bigint)
+CREATE FUNCTION :"schema".add_turns(step :"schema".steps, of_turn bigint, of_after_turn bigint)
 RETURNS :"schema".steps LANGUAGE plpgsql AS $$
 BEGIN
     of_turn := CASE WHEN step.state <> 'waiting' THEN coalesce(step.turn, of_turn) END;

@@ -15,3 +15,31 @@ def test_its_worker_can_give_a_scheduled_run_a_deadline(migrated_dsn, psql):
     conditions = """'{"expires_at": "2100-01-01T00:00:00Z"}'"""
     psql(migrated_dsn, f"SELECT rota.set_conditions(id, created, {conditions}, now()) FROM rota.enqueue('nightly')")
     assert psql(migrated_dsn, "SELECT kind FROM rota.open_jobs WHERE expires_at = '2100-01-01 00:00+00'") == "nightly"
+
+
+NEW = """'{"is_new":true}'"""
+ANY_WORKER = "o, now(), NULL, NULL, '{}'"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        f"UPDATE rota.open_jobs SET payload_notes = {NEW}",
+        f"UPDATE rota.open_jobs SET trace = chr(10) || jsonb_build_object('$notes', {NEW}::jsonb)",
+        f"SELECT rota.offer_signal(id, 'go', '1', {NEW}, NULL) FROM rota.open_jobs",
+        f"SELECT rota.offer_message(id, 'go', '1', {NEW}, NULL, NULL) FROM rota.open_jobs",
+    ],
+)
+def test_only_a_new_worker_claims_a_job_with_a_new_value(migrated_dsn, psql, change):
+    """tests/compat/test_new_values.py has real workers."""
+    psql(migrated_dsn, "SELECT rota.enqueue('work')")
+    due = f"SELECT rota.may_claim({ANY_WORKER}), rota.is_claimable({ANY_WORKER}) FROM rota.open_jobs AS o"
+    assert psql(migrated_dsn, due) == "t|t"
+    psql(migrated_dsn, change)
+    assert psql(migrated_dsn, due) == "f|t"
+
+    psql(migrated_dsn, "UPDATE rota.open_jobs SET lease_epoch = 1")
+    for program, state in (("0080", "queued"), ("0098", "leased")):
+        claim = "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 2"
+        psql(migrated_dsn, f"SET rota.program = '{program}'; {claim}")
+        assert psql(migrated_dsn, "SELECT state FROM rota.open_jobs") == state

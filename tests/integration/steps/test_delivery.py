@@ -304,7 +304,7 @@ async def test_a_stored_value_that_cannot_be_decoded_is_rejected(bench, value, i
     await bench.conn.execute("UPDATE rota.steps SET result = $1 WHERE name = 'go'", value)
     if is_taken:
         await bench.conn.execute(
-            "SELECT rota.order_step(rota.write_receive($1, 1, 'turn', 1, 'chat', NULL, now()), 1, 0)", job.id
+            "SELECT rota.add_turns(rota.write_receive($1, 1, 'turn', 1, 'chat', NULL, now()), 1, 0)", job.id
         )
     await drain(app)
     assert await app.result(job, timeout_s=WAIT_S) == [1, None]

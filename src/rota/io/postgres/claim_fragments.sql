@@ -175,7 +175,7 @@
               FROM generate_series(k.first, k.last) AS mark),
         ($cursor_ids::uuid[])[k.first:k.last], $queues::text[], coalesce($guests::text[], '{}'), :queue_turns) AS j
 
--- In refill(): the position of the options for the job j.
+-- In refill_slots(): the position of the options for the job j.
 :kind_group =
     width_bucket(array_position(kinds, j.kind), groups)
 

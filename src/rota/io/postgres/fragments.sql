@@ -80,7 +80,7 @@
 :queue_label(queue, kind) =
     coalesce({queue}, ' ' || {kind})
 
--- The last argument of may_claim and in_paused_queue. As a subquery, it is evaluated once.
+-- The last argument of is_claimable and in_paused_queue. As a subquery, it is evaluated once.
 :paused_queues(now) =
     (SELECT :"schema".paused_queues({now}))
 
@@ -147,7 +147,7 @@
 -- Whether the queued job o may be claimed once it is due.
 :may_claim(queues, guests, now) =
     :tenant_not_paused({now})
-    AND :"schema".may_claim(o, {now}, {queues}::text[], {guests}::text[], :paused_queues({now}))
+    AND :"schema".is_claimable(o, {now}, {queues}::text[], {guests}::text[], :paused_queues({now}))
 
 -- Whether o is a queued job of the kind k at this level, within k.span and after the level's cursor. It is one range of
 -- open_jobs_next. The two starts are merged, because an index scan would begin at only one of them.

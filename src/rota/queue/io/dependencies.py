@@ -59,7 +59,7 @@ def _dependency(awaited_id: JobId, kind: str, state: str | None, *rest: Any) -> 
 
 
 def turn_columns(writes: Sequence[StepWrite]) -> dict[str, Any]:
-    """Returns the two parameters that a statement passes to the function `order_step`."""
+    """Returns the two parameters that a statement passes to the function `add_turns`."""
     return {"turns": [write.turn for write in writes], "after_turns": [write.after_turn for write in writes]}
 
 

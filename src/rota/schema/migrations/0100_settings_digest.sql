@@ -1,4 +1,4 @@
 -- Workers store their shared settings, and no digest of them.
--- routines: a57cf70a4d
+-- routines: d94c4d7fc0
 
 ALTER TABLE :"schema".servers ALTER COLUMN settings_digest DROP NOT NULL;

@@ -36,7 +36,7 @@ WITH paused AS (
             FROM :"schema".open_jobs AS o
             WHERE :after_cursor($cursor_run_afters, $cursor_ids, $cursor_ages, :claim_time)
               AND :tenant_not_paused(:claim_time)
-              AND :"schema".may_claim(o, :claim_time, $queues, $guests, (SELECT queues FROM paused))
+              AND :"schema".is_claimable(o, :claim_time, $queues, $guests, (SELECT queues FROM paused))
             ORDER BY o.run_after, o.id
             LIMIT k.free
             FOR UPDATE SKIP LOCKED

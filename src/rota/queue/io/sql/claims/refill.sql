@@ -12,7 +12,7 @@
 WITH arrived AS MATERIALIZED (SELECT * FROM :"schema".arrivals($arrivals_s))
 SELECT *
 FROM (SELECT :claimed_columns, j.start_claim IS NOT NULL
-      FROM :"schema".refill($queues, $guests, $kinds::text::text[], $group_starts, $lease_s, $max_tries, $at_most_once,
+      FROM :"schema".refill_slots($queues, $guests, $kinds::text::text[], $group_starts, $lease_s, $max_tries, $at_most_once,
                             $request_kinds, $request_free, $request_lowest, $places, $holder, $number,
-                            (SELECT priority FROM arrived)) AS j) AS job
+                            (SELECT priority FROM arrived), :program) AS j) AS job
 FULL JOIN (SELECT json_build_array(:arrived_and_ended)::text) AS summary ON false

@@ -8,5 +8,5 @@
 -- Locks: the claimed rows, FOR UPDATE SKIP LOCKED.
 -- Index: those of refill.sql.
 SELECT :claimed_columns, j.start_claim IS NOT NULL
-FROM :"schema".refill($queues, $guests, $kinds::text::text[], $group_starts, $lease_s, $max_tries, $at_most_once,
-                      $request_kinds, $request_free, $request_lowest, $places, $holder, $number, NULL) AS j
+FROM :"schema".refill_slots($queues, $guests, $kinds::text::text[], $group_starts, $lease_s, $max_tries, $at_most_once,
+                      $request_kinds, $request_free, $request_lowest, $places, $holder, $number, NULL, :program) AS j

@@ -15,6 +15,6 @@ WITH held AS MATERIALIZED (
 ), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, NULL::double precision AS due_in_s,
        :last_step_columns
-FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_join(
+FROM held CROSS JOIN LATERAL :"schema".add_turns(:"schema".write_join(
     held.id, held.epoch, held.name, held.number, held.jobs::uuid[], coalesce($now::timestamptz, now())),
     held.turn, held.after_turn) AS s

@@ -16,6 +16,6 @@ WITH held AS MATERIALIZED (
 ), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, date_part('epoch', s.due_at - held.now) AS due_in_s,
        :last_step_columns, s.message_number
-FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_receive(
+FROM held CROSS JOIN LATERAL :"schema".add_turns(:"schema".write_receive(
     held.id, held.epoch, held.name, held.number, held.topic, held.now + make_interval(secs => held.wait_s), held.now),
     held.turn, held.after_turn) AS s

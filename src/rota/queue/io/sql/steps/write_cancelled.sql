@@ -14,6 +14,6 @@ WITH held AS MATERIALIZED (
     CROSS JOIN LATERAL (:step_fence($holder)) AS locked
 )
 SELECT held.position, :step_columns, s.due_at, NULL::double precision AS due_in_s, :last_step_columns
-FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_cancelled(
+FROM held CROSS JOIN LATERAL :"schema".add_turns(:"schema".write_cancelled(
     held.id, held.epoch, held.name, held.number, held.type, held.reason, coalesce($now::timestamptz, now())),
     held.turn, held.after_turn) AS s

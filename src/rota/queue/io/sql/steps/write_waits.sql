@@ -16,6 +16,6 @@ WITH held AS MATERIALIZED (
 ), unkeyed AS (:give_up_queued_keys)
 SELECT held.position, :step_columns, s.due_at, date_part('epoch', s.due_at - held.now) AS due_in_s,
        :last_step_columns
-FROM held CROSS JOIN LATERAL :"schema".order_step(:"schema".write_wait(
+FROM held CROSS JOIN LATERAL :"schema".add_turns(:"schema".write_wait(
     held.id, held.epoch, held.name, held.number, held.type,
     coalesce(held.until, held.now + make_interval(secs => held.wait_s)), held.now), held.turn, held.after_turn) AS s

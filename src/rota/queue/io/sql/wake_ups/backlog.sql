@@ -1,5 +1,5 @@
 -- Counts, in one snapshot, the open jobs that a burst worker serves. See worker/claiming/burst.py.
--- Parameters: $1 kinds text[], as in may_claim: $2 the worker's queues text[] and $3 its guest kinds text[] (both
+-- Parameters: $1 kinds text[], as in is_claimable: $2 the worker's queues text[] and $3 its guest kinds text[] (both
 --   null: any job), $4 the longest window of a key's rate limit that the worker waits for float8, $5 the webhook
 --   targets that it does not wait for text[].
 -- Rows: one: kinds jsonb (the fields of `Backlog` by kind), has_housekeeping boolean (a sweep, an admission or a stored
