@@ -66,3 +66,26 @@ def test_nor_does_an_upgrade_or_a_process_of_the_last_release(site_of, release, 
     start(site, "console")
     assert site.rota("migrate", "up", **environ_of(LAST_RELEASE)).status == 0
     assert {line for line in table_privileges(site) if line.split()[2] in old_tables} == before
+
+
+def test_a_worker_of_the_last_release_keeps_a_rejected_value_without_a_grant(site_of):
+    site = site_of(LAST_RELEASE)
+    create_roles(site, LAST_RELEASE)
+    site.write("@app.job\nasync def order(ctx):\n    return await ctx.wait('paid', type=int)")
+    site.worker(ROTA_DSN=as_role(site.dsn, "worker")).says("worker started")
+    ((job,),) = site.sql("SELECT id FROM rota.enqueue('order')")
+    upgrade(site)
+    site.sql("REVOKE ALL ON rota.rejected_values FROM past_worker")
+    site.sql("SELECT rota.signal(%s, 'paid', '[19.99]')", job)
+    site.wait_until("count(*) = 1 FROM rota.rejected_values")
+    site.sql("SELECT rota.signal(%s, 'paid', '20')", job)
+    site.wait_until("state = 'done' FROM rota.jobs")
+
+    def why():
+        done = site.rota("jobs", "why", str(job), ROTA_DSN=as_role(site.dsn, "reader"), **environ_of(CURRENT))
+        assert done.status == 0, done.err
+        return done.out
+
+    assert "[19.99]" in why()
+    site.sql("REVOKE ALL ON rota.rejected_values FROM past_reader")
+    assert "[19.99]" not in why()

@@ -156,7 +156,7 @@ async def test_a_retry_makes_the_messages_of_cleared_steps_unread(queue, options
     assert await unread(queue, await queue.claim_one(lease.job_id)) == expected
 
 
-async def test_a_discarded_message_is_gone_with_its_key(queue):
+async def test_a_rejected_message_frees_its_receive_and_its_key(queue):
     lease, timeout_at = await started(queue), queue.at(60)
     await send(queue, lease.job_id, "chat", '"bad"', "k")
     await write(queue, receive(lease, 1, timeout_s=60))

@@ -225,7 +225,7 @@ class Receive(_Write, frozen=True, gc=False, tag=True):
 
 
 class Discard(_Write, frozen=True, gc=False, tag=True):
-    """Rejects value number `tries` of a wait or a receive, which then waits again.
+    """Rejects value number `tries` of a wait or a receive, which then waits again. The job keeps the value.
 
     `timeout_s` counts from the step's start. It is for a wait whose signal came first, which has stored no timeout.
     """

@@ -40,7 +40,10 @@ CREATE FUNCTION :"schema".grant_rules()
            (86, false, 'SELECT',  'gateways',        NULL,      '{connected_runners}'),
            (86, false, 'INSERT',  'servers',         'SELECT',  '{connected_runners, session_callers}'),
            (86, false, 'SELECT',  'runner_jobs',     NULL,      '{session_callers}'),
-           (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}')
+           (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}'),
+           -- This marker only selects the roles to check. Their oldest grants name servers, but not messages.
+           (101, true,  'INSERT', 'servers',         NULL,      '{}'),
+           (101, false, NULL,     'messages',        NULL,      '{rejected_values}')
 $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.

@@ -1,4 +1,5 @@
--- Deletes the rows of which a job can have very many: its stream items, steps, messages, dependencies, tries and logs.
+-- Deletes the rows of which a job can have very many: its stream items, steps, messages, rejected values, dependencies,
+-- tries and logs.
 --
 -- A job always disappears at once, so nothing can retry or read half of it. If the transaction has set
 -- rota.job_rows_max, as retention does, only that many of these rows go with it. The others are leftovers, which
@@ -33,6 +34,10 @@ BEGIN
 
     part := ARRAY(SELECT ctid FROM :"schema".messages WHERE job_id = ANY (ids) LIMIT room FOR UPDATE);
     DELETE FROM :"schema".messages WHERE ctid = ANY (part);
+    room := room - cardinality(part);
+
+    part := ARRAY(SELECT ctid FROM :"schema".rejected_values WHERE job_id = ANY (ids) LIMIT room);
+    DELETE FROM :"schema".rejected_values WHERE ctid = ANY (part);
     room := room - cardinality(part);
 
     -- Before the steps, because a join would take all of its dependencies with it.

@@ -41,6 +41,22 @@ CREATE UNLOGGED TABLE :"schema".pending_messages (
 -- The lock that decides between two messages with one key.
 CREATE UNIQUE INDEX pending_messages_key ON :"schema".pending_messages (job_id, name, key) WHERE key IS NOT NULL;
 
+-- The latest signals and messages that did not fit the type of their wait or receive. They stay until their job is
+-- deleted, and no step receives them again.
+CREATE TABLE :"schema".rejected_values (
+    job_id      uuid        NOT NULL,
+    number      bigint      NOT NULL,  -- from 1, in the order of the rejections
+    bytes_total bigint      NOT NULL,  -- the size of this value and all earlier ones, so that no limit needs a scan
+    sent_at     timestamptz NOT NULL,
+    type        text        NOT NULL,  -- signal or message
+    name        text        NOT NULL,
+    step        text        NOT NULL,  -- the wait or the receive, which may have been cleared since
+    reason      text        NOT NULL,
+    value       text        NOT NULL,  -- JSON
+    notes       text,
+    CONSTRAINT rejected_values_pkey PRIMARY KEY (job_id, number)
+);
+
 -- Deletes the mailboxes of the jobs that have left ended_jobs, unless they are open again. job_rows.sql deletes the messages.
 CREATE FUNCTION :"schema".delete_messages()
 RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
@@ -355,8 +371,9 @@ BEGIN
 END
 $$;
 
--- Discards the signal or message in a step, which then waits again, and returns its row. It counts as failed try number
--- `of_tries`. A wait whose signal came first gets its timeout here. The caller has locked the job.
+-- Takes the signal or message out of a step, which then waits again, and returns its row. It counts as failed try number
+-- `of_tries`, and the trigger value_rejected keeps the value. A wait whose signal came first gets its timeout here. The
+-- caller has locked the job.
 CREATE FUNCTION :"schema".discard_value(of_job uuid, of_name text, of_tries integer, reason text, timeout interval,
                                         clock timestamptz)
 RETURNS :"schema".steps LANGUAGE plpgsql SET lock_timeout = '500ms' AS $$
@@ -380,6 +397,41 @@ BEGIN
     RETURN step;
 END
 $$;
+
+-- Keeps the value that discard_value has taken out of a step, and deletes the oldest ones beyond the limits of unread
+-- messages. As a trigger, it needs no grant, which a worker that runs through an upgrade may lack.
+CREATE FUNCTION :"schema".keep_rejected_value()
+RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_sort = off SET jit = off AS $$
+DECLARE
+    rejected text := coalesce(OLD.result, 'null');
+    newest   record;
+    oldest   record;
+BEGIN
+    -- The lock on the job is shared, so another step's rejection may take the number first.
+    LOOP
+        SELECT r.number, r.bytes_total INTO newest FROM :"schema".rejected_values AS r
+        WHERE r.job_id = OLD.job_id ORDER BY r.number DESC LIMIT 1;
+        INSERT INTO :"schema".rejected_values AS r (job_id, number, bytes_total, sent_at, type, name, step, reason, value, notes)
+        VALUES (OLD.job_id, coalesce(newest.number, 0) + 1, coalesce(newest.bytes_total, 0) + octet_length(rejected),
+                coalesce(OLD.ended_at, now()), CASE OLD.type WHEN 'wait' THEN 'signal' ELSE 'message' END,
+                coalesce(OLD.topic, OLD.name), OLD.name, coalesce(NEW.error, ''), rejected, OLD.result_notes)
+        ON CONFLICT DO NOTHING RETURNING r.number, r.bytes_total INTO newest;
+        EXIT WHEN FOUND;
+    END LOOP;
+    LOOP
+        SELECT r.number, r.bytes_total - octet_length(r.value) AS bytes_before INTO oldest
+        FROM :"schema".rejected_values AS r WHERE r.job_id = OLD.job_id ORDER BY r.number LIMIT 1;
+        EXIT WHEN :"schema".unread_problem('rejected values', newest.number - oldest.number + 1,
+                                           newest.bytes_total - oldest.bytes_before) IS NULL;
+        DELETE FROM :"schema".rejected_values AS r WHERE r.job_id = OLD.job_id AND r.number = oldest.number;
+    END LOOP;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER value_rejected AFTER UPDATE OF tries ON :"schema".steps FOR EACH ROW
+    WHEN (OLD.type IN ('wait', 'receive') AND OLD.state = 'done' AND NEW.state = 'waiting' AND NEW.tries > OLD.tries)
+    EXECUTE FUNCTION :"schema".keep_rejected_value();
 
 -- Returns the job that holds a key, which an enqueue with that key would return, or null: SELECT rota.find('order-7').
 CREATE FUNCTION :"schema".find(dedupe_key text, dedupe_scope text DEFAULT 'open', at timestamptz DEFAULT NULL)

@@ -47,6 +47,16 @@ async def test_rejected_and_unread_messages_are_shown(jobs, rota):
     assert "1 rejected: Expected `str`" in shown and "unread message" in shown.lower() and '"yes"' in shown
     assert "waiting for message chat" in why and "A message was rejected" in why and "Expected `str`" in why
     assert "Unread messages: approval. ctx.wait needs app.signal" in why
+    assert "message chat turn-0" in shown and "ago: 1 Rejected by step turn-0: Expected `str`" in why
+    async with jobs.store.database.acquire() as conn:
+        await conn.execute("UPDATE rota.rejected_values SET number = 3")
+    (report,) = json.loads(rota("jobs", "show", run.id, "--json"))
+    (rejected,) = report["rejected"].pop("latest")
+    assert (rejected["value"], rejected["reason"], report["rejected"]) == (
+        1,
+        "Expected `str`",
+        {"kept": 1, "deleted": 2},
+    )
 
 
 async def test_the_unread_messages_of_an_ended_job_are_shown(jobs, rota):

@@ -10,7 +10,7 @@ from rota.queue.history.retention import Rule
 from rota.worker.io.pruner import Pruner
 
 ROWS = 50
-TABLES = ("stream_items", "job_logs", "tries", "messages", "dependencies", "steps")
+TABLES = ("stream_items", "job_logs", "tries", "messages", "rejected_values", "dependencies", "steps")
 ADD = """
     SET session_replication_role = replica;
     INSERT INTO rota.ended_jobs (id, created_at, run_after, finished_at, lease_epoch, priority, tries, place, payload,
@@ -26,6 +26,7 @@ ADD = """
     INSERT INTO rota.tries (job_id, epoch, started_at, ended_at, holder, ended)
     SELECT id, n, now(), now(), 'worker', 'snoozed' FROM numbered;
     INSERT INTO rota.messages SELECT id, n, now(), 'chat', n::text, '1' FROM numbered;
+    INSERT INTO rota.rejected_values SELECT id, n, n, now(), 'message', 'chat', '1', 'No.', '1' FROM numbered;
     INSERT INTO rota.dependencies (job_id, awaited_id, position, type, step, kind, state)
     SELECT id, gen_random_uuid(), n, 'join', '1', 'child', 'done' FROM numbered;
     INSERT INTO rota.steps (job_id, name, number, epoch, type, state, result)

@@ -73,6 +73,23 @@ def print_steps(row: JobRow, timeline: Timeline) -> None:
         terminal.out.print(
             f"{len(timeline.messages):,} of {timeline.unread:,} unread messages; --all shows the rest.", style="dim"
         )
+    if timeline.rejected.latest:
+        terminal.out.print()
+        terminal.print_table(
+            ("rejected", "step", "sent", "value", "reason"),
+            [
+                (
+                    f"{one.type} {one.name}",
+                    one.step,
+                    terminal.between(one.sent_at, row.now),
+                    _value(one.value),
+                    one.reason,
+                )
+                for one in timeline.rejected.latest
+            ],
+        )
+    if timeline.rejected.omissions:
+        terminal.out.print(timeline.rejected.omissions, style="dim")
 
 
 def _step_row(step: TimelineStep, row: JobRow) -> Sequence[str | Text]:
@@ -246,6 +263,7 @@ def as_json(timeline: Timeline, related: Related) -> dict[str, Any]:
         "steps": plain(timeline.steps),
         "signals": plain(timeline.signals),
         "messages": plain(timeline.messages),
+        "rejected": plain(timeline.rejected),
         "related": plain(related),
     }
 

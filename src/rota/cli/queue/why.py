@@ -16,12 +16,14 @@ from rota.cli.queue.running import opened_app
 from rota.errors import JobNotFound, SettingsError
 from rota.formats.text import visible
 from rota.io import terminal
+from rota.queue.admin.io.inspector import JobInspector
+from rota.queue.admin.rejected import with_rejected
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, Scope, State
 from rota.queue.monitor.explain import Explanation, explain, plain
 from rota.queue.monitor.facts import Facts
 from rota.queue.monitor.io.queries import MonitorQueries
-from rota.queue.monitor.overview import KeyHolder
+from rota.queue.monitor.overview import EVERYTHING, KeyHolder
 from rota.queue.payloads.codec import check_text
 from rota.runners.monitor.executions import with_workspaces
 from rota.runners.monitor.io.status import RunnerStatus
@@ -102,12 +104,14 @@ async def _read_reports(program: App, job_id: str | None, key: str | None) -> li
         if not found:
             raise JobNotFound(f"No job holds the key {key!r}: enqueueing with it adds a new job.")
     runner_status = RunnerStatus(database, program.settings)
+    inspector = JobInspector(database, EVERYTHING, payloads=True)
     reports = []
     for holder, row in found:
         if row is None:
             reports.append(_Report(holder))
             continue
         explanation, facts = await _explained(row, queries, runner_status)
+        explanation = with_rejected(explanation, row, await inspector.rejected(row))
         calls = await _calls(facts, program.settings)
         reports.append(_Report(holder, row, explanation, calls))
     return reports

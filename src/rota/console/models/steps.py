@@ -10,6 +10,7 @@ from msgspec import Raw, Struct
 
 from rota.console.models.jobs import raw_json
 from rota.console.time_axis import Break, Period, time_axis
+from rota.queue.admin.rejected import RejectedValues
 from rota.queue.admin.timeline import Timeline, TimelineStep, UnreadMessage
 from rota.queue.job import JobRow
 from rota.queue.steps import StepState, StepType
@@ -69,6 +70,26 @@ class JobMessage(Struct, frozen=True):
     too_large: bool
 
 
+class JobRejectedValue(Struct, frozen=True):
+    """A `signal` or `message` that did not fit the type of `step`. `value` and `too_large` are like a message's."""
+
+    type: str
+    name: str
+    step: str
+    sent_at: datetime
+    reason: str
+    value: Raw
+    too_large: bool
+
+
+class JobRejectedValues(Struct, frozen=True):
+    """The `latest` of a job's `kept` rejected values, newest first. `deleted` older ones have exceeded the limit."""
+
+    latest: list[JobRejectedValue]
+    kept: int
+    deleted: int
+
+
 class JobSteps(Struct, frozen=True):
     """A page of a job's `total` steps, in order. Pass `next` as `cursor` until it is null.
 
@@ -83,6 +104,7 @@ class JobSteps(Struct, frozen=True):
     now: datetime
     messages: list[JobMessage]
     unread: int
+    rejected: JobRejectedValues
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +141,16 @@ def job_message(message: UnreadMessage) -> JobMessage:
     """Converts an unread message for the API."""
     value = message.value
     return JobMessage(message.name, message.sent_at, raw_json(value), value is not None and not value.complete)
+
+
+def job_rejected(rejected: RejectedValues) -> JobRejectedValues:
+    """Converts rejected values for the API."""
+    latest = []
+    for one in rejected.latest:
+        too_large = one.value is not None and not one.value.complete
+        value = raw_json(one.value)
+        latest.append(JobRejectedValue(one.type, one.name, one.step, one.sent_at, one.reason, value, too_large))
+    return JobRejectedValues(latest, rejected.kept, rejected.deleted)
 
 
 def step_chart(job: JobRow, steps: Sequence[TimelineStep]) -> StepChart | None:

@@ -46,7 +46,7 @@ _PRIVILEGES: Final = {
         _WRITE: """open_jobs ended_jobs tries job_logs batches throttle_keys failure_handlers retention
             servers waiting passes pauses queue_pauses paused_jobs starts lease_generations limit_overrides key_holds
             steps step_generations pending_signals dependencies streams stream_items
-            messages mailboxes pending_messages standby_enqueues machine_failures failing_machines
+            messages mailboxes pending_messages rejected_values standby_enqueues machine_failures failing_machines
             webhook_targets webhook_secrets webhook_headers
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
@@ -56,7 +56,8 @@ _PRIVILEGES: Final = {
     },
     Use.READER: {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys
-            steps step_generations dependencies messages streams stream_items machine_failures failing_machines
+            steps step_generations dependencies messages rejected_values streams stream_items
+            machine_failures failing_machines
             servers declared_kinds passes schedules pauses queue_pauses starts limit_overrides key_holds
             runner_connections connected_runners session_callers
             runner_jobs runner_rejections runner_devices gateways disabled_organisations {_SUMMARIES}""",

@@ -14,6 +14,7 @@ _ABOUT_THE_JOB: Final = frozenset(
     {
         "not_due", "retry", "place", "tenant_limit", "done", "failed", "cancelled", "expired", "signal", "sleep",
         "step_retry", "not_woken", "more_waits", "message", "compensating", "deadline", "no_queue", "blocks_key",
+        "rejected",
     }
 )  # fmt: skip
 """The blockers whose words and details concern only the job and its tenant."""
@@ -40,7 +41,7 @@ _REWORDED: Final = {
     "avoids_runners": Blocker("avoids_runners", "It avoids runners that are resting or have failed this work."),
     "no_fit": Blocker("no_fit", "No connected runner meets its requirements."),
 }
-_AT_A_STEP: Final = frozenset({"signal", "message", "sleep", "step_retry", "join", "more_waits"})
+_AT_A_STEP: Final = frozenset({"signal", "message", "sleep", "step_retry", "join", "more_waits", "rejected"})
 _STEP_HIDDEN: Final = Blocker("step", "It is waiting at one of its steps.")
 
 

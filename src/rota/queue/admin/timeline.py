@@ -1,12 +1,13 @@
 """A job's steps as a timeline, which `JobInspector.timeline` reads."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
 from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
+from rota.queue.admin.rejected import RejectedValues
 from rota.queue.job import ENDED, State
 from rota.queue.steps import POSTPONED, StepState, StepType
 
@@ -103,6 +104,7 @@ class Timeline:
         signals: The signals that no wait has received, oldest first. `ended_at` is when each was sent.
         messages: The oldest unread messages.
         unread: The number of unread messages, including those that are left out.
+        rejected: The signals and messages that did not fit their types.
     """
 
     steps: Sequence[TimelineStep] = ()
@@ -110,6 +112,7 @@ class Timeline:
     signals: Sequence[TimelineStep] = ()
     messages: Sequence[UnreadMessage] = ()
     unread: int = 0
+    rejected: RejectedValues = field(default_factory=RejectedValues)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Messages in memory: the equivalent of the table `messages`, and of the columns that a receive adds to its step."""
+"""Messages in memory: the equivalent of the tables `messages` and `rejected_values`, and of a receive's columns."""
 
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -23,6 +23,19 @@ class Message:
     arrival: int
 
 
+@dataclass(frozen=True, slots=True)
+class Rejection:
+    """A signal or message that did not fit the type of `step`, like a row of `rejected_values`."""
+
+    type: str
+    name: str
+    step: str
+    sent_at: datetime | None
+    reason: str
+    value: str
+    notes: str | None
+
+
 @dataclass(slots=True)
 class _Receiver:
     topic: str
@@ -35,6 +48,7 @@ class Mailbox:
     """The messages of one job. The methods that take `steps` update the job's steps in it."""
 
     unread: list[Message] = field(default_factory=list)
+    rejected: list[Rejection] = field(default_factory=list)
     _keys: set[tuple[str, str | None]] = field(default_factory=set)
     _receivers: dict[str, _Receiver] = field(default_factory=dict)
     last_number: int = 0
@@ -106,11 +120,15 @@ class Mailbox:
             return step
         return structs.replace(step, epoch=write.lease.epoch)
 
-    def discard(self, step: str) -> None:
-        """Deletes the message that a receive has taken, with its key."""
-        taken = self._release(step)
-        if taken is not None:
+    def reject(self, step: Step, reason: str) -> None:
+        """Keeps the value in a wait or a receive, like the SQL function `keep_rejected_value`, and frees its key."""
+        what, name = "signal", step.name
+        if (taken := self._release(step.name)) is not None:
+            what, name = "message", taken.name
             self._keys.discard((taken.name, taken.key))
+        self.rejected.append(Rejection(what, name, step.name, step.ended_at, reason, step.result or "null", step.notes))
+        while unread_problem("rejected values", [one.value for one in self.rejected]):
+            del self.rejected[0]
 
     def put_back(self, step: str, steps: dict[str, Step]) -> None:
         """Makes the message that a step has taken unread again, like the SQL function `return_message`."""

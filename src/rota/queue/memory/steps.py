@@ -197,9 +197,9 @@ class MemorySteps:
         if step.type is not write.called or step.state is not StepState.DONE:
             return step
         if step.tries < write.tries and not step.abandoned:
+            self.mailbox(write.lease.job_id).reject(step, write.error)
             due_at = step.due_at
             if step.type is StepType.RECEIVE:
-                self.mailbox(write.lease.job_id).discard(step.name)
                 due_at = at
             elif due_at is None and write.timeout_s is not None:
                 due_at = after(step.started_at or at, write.timeout_s)

@@ -21,7 +21,8 @@ from rota.queue.admin.details import (
 )
 from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, HiddenFields
 from rota.queue.admin.io.statements import admin_statements
-from rota.queue.admin.io.steps import related_from_rows, timeline_from_rows
+from rota.queue.admin.io.steps import rejected_from_rows, related_from_rows, timeline_from_rows
+from rota.queue.admin.rejected import REJECTED_EXPLAINED, RejectedValues
 from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, JOINS_MAX, Related
 from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, CurrentStep, Timeline
 from rota.queue.declarations.queues import DEFAULT_QUEUE
@@ -128,7 +129,7 @@ class JobInspector:
         after: int | None = None,
         result_chars: int | None = RESULT_CHARS_SHOWN,
     ) -> Timeline:
-        """Returns a job's steps, its unreceived signals and its unread messages.
+        """Returns a job's steps, its unreceived signals, its unread messages and its rejected values.
 
         Args:
             job: The job.
@@ -144,7 +145,18 @@ class JobInspector:
         unread = await self._waits.unread_messages(
             job.id, limit=limit, value_chars=chars + 1 if self._payloads else None
         )
-        return timeline_from_rows(rows, unread, result_chars=chars, hidden=self._hidden)
+        rejected = await self.rejected(job, limit=limit, value_chars=chars)
+        return timeline_from_rows(rows, unread, rejected, result_chars=chars, hidden=self._hidden)
+
+    async def rejected(
+        self, job: JobRow, *, limit: int = REJECTED_EXPLAINED, value_chars: int = RESULT_CHARS_SHOWN
+    ) -> RejectedValues:
+        """Returns the latest signals and messages of a job that did not fit their types."""
+        if not self._owns(job.tenant):
+            return RejectedValues()
+        chars_read = value_chars + 1 if self._payloads else None
+        rows = await self._waits.rejected_values(job.id, limit=limit, value_chars=chars_read)
+        return rejected_from_rows(rows, value_chars=value_chars, hidden=self._hidden)
 
     async def related(self, job: JobRow, *, limit: int = JOBS_SHOWN) -> Related:
         """Returns a job's parent, children, joined jobs, predecessors and dependents: up to `limit` of each group."""

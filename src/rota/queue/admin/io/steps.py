@@ -2,12 +2,14 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import groupby
 from typing import Any
 
 from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
 from rota.queue.admin.hidden_fields import HiddenFields
+from rota.queue.admin.rejected import RejectedValue, RejectedValues
 from rota.queue.admin.related import Related, RelatedGroup, RelatedJob
 from rota.queue.admin.timeline import Timeline, TimelineStep, UnreadMessage
 from rota.queue.job import State
@@ -16,13 +18,10 @@ from rota.queue.steps import StepState, StepType
 
 
 def timeline_from_rows(
-    rows: Sequence[Any], messages: Sequence[Any], *, result_chars: int, hidden: HiddenFields
+    rows: Sequence[Any], messages: Sequence[Any], rejected: RejectedValues, *, result_chars: int, hidden: HiddenFields
 ) -> Timeline:
     """Converts the rows of timeline.sql and unread_messages.sql. They have one more character of a longer value."""
-
-    def stored(text: str | None) -> StoredJson | None:
-        return None if text is None else StoredJson(hidden.mask(text[:result_chars]), len(text) <= result_chars)
-
+    stored = partial(_stored, chars=result_chars, hidden=hidden)
     steps = []
     for row in rows:
         values = dict(row)
@@ -35,7 +34,25 @@ def timeline_from_rows(
         [step for step in steps if step.number is None],
         [UnreadMessage(row["name"], row["sent_at"], stored(row["value"])) for row in messages],
         messages[0]["total"] if messages else 0,
+        rejected,
     )
+
+
+def rejected_from_rows(rows: Sequence[Any], *, value_chars: int, hidden: HiddenFields) -> RejectedValues:
+    """Converts the rows of rejected_values.sql. They have one more character of a longer value."""
+    if not rows:
+        return RejectedValues()
+    stored = partial(_stored, chars=value_chars, hidden=hidden)
+    latest = [
+        RejectedValue(row["type"], row["name"], row["step"], row["sent_at"], row["reason"], stored(row["value"]))
+        for row in rows
+    ]
+    deleted = rows[0]["first_number"] - 1
+    return RejectedValues(latest, rows[0]["number"] - deleted, deleted)
+
+
+def _stored(text: str | None, *, chars: int, hidden: HiddenFields) -> StoredJson | None:
+    return None if text is None else StoredJson(hidden.mask(text[:chars]), len(text) <= chars)
 
 
 def related_from_rows(rows: Sequence[Any], waits: Mapping[JobId, Sequence[Waiting]]) -> Related:

@@ -49,6 +49,7 @@ class WaitQueries:
         self._allowed: bool | None = None
         self._reads_messages = False
         self._reads_open_jobs = False
+        self._reads_rejected = False
 
     async def allowed(self) -> bool:
         """Returns whether the role may read steps and dependencies."""
@@ -57,6 +58,7 @@ class WaitQueries:
             self._allowed = bool(row["allowed"])
             self._reads_messages = bool(row["messages"])
             self._reads_open_jobs = bool(row["open_jobs"])
+            self._reads_rejected = bool(row["rejected_values"])
         return self._allowed
 
     async def unread_messages(self, job_id: JobId, *, limit: int, value_chars: int | None = None) -> list[Any]:
@@ -64,6 +66,12 @@ class WaitQueries:
         if not (await self.allowed() and self._reads_messages):
             return []
         return list(await self._fetch("unread_messages.sql", job_id, limit, value_chars))
+
+    async def rejected_values(self, job_id: JobId, *, limit: int, value_chars: int | None) -> list[Any]:
+        """Returns the rows of a job's latest rejected values, or none if the role may not read them."""
+        if not (await self.allowed() and self._reads_rejected):
+            return []
+        return list(await self._fetch("rejected_values.sql", job_id, limit, value_chars))
 
     async def waits(self, jobs: Iterable[JobRow]) -> dict[JobId, list[Waiting]]:
         """Returns what each of these jobs waits for, and leaves out those that are not waiting."""

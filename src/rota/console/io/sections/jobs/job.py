@@ -35,6 +35,7 @@ from rota.model.stored_options import LABELLED, labelled
 from rota.queue.admin.actions import Action, is_built_in
 from rota.queue.admin.details import JobDetails, Relative
 from rota.queue.admin.manual import is_ordinary
+from rota.queue.admin.rejected import RejectedValues, with_rejected
 from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.arguments.metadata import trace_context_of
 from rota.queue.history.tries import LOG_LINES_KEPT
@@ -91,7 +92,8 @@ async def explain_job(call: Call, params: JobRef) -> Explanation:
 
     A tenant's user gets no queue position, and nothing else that depends on other tenants' jobs.
     """
-    return await _explanation(call, (await find_job(call, params.id)).job)
+    job = (await find_job(call, params.id)).job
+    return await _explanation(call, job, rejected=await inspector_of(call).rejected(job))
 
 
 @section.operation("GET", "/jobs/{id}/runner-jobs", role=Role.VIEWER)
@@ -212,7 +214,7 @@ async def _in_full(call: Call, details: JobDetails) -> JobInFull:
     )
 
 
-async def _explanation(call: Call, job: JobRow) -> Explanation:
+async def _explanation(call: Call, job: JobRow, *, rejected: RejectedValues | None = None) -> Explanation:
     explanation = None
     if job.place != "worker":
         # A job may have been enqueued for a runner directly, without a gateway.
@@ -225,6 +227,8 @@ async def _explanation(call: Call, job: JobRow) -> Explanation:
             explanation = explain(await MonitorQueries(call.database).facts(job))
         explanation = with_workspaces(explanation, job, await _runner_jobs(call, job))
         explanation = await _runner_status(call).with_wait(explanation, job, is_visible=call.user.owns)
+    if rejected is not None:
+        explanation = with_rejected(explanation, job, rejected)
     return explanation if call.user.tenant is None else for_tenant(explanation, owned=call.user.owns(job.tenant))
 
 

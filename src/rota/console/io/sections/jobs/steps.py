@@ -10,7 +10,7 @@ from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import JobRef, find_job, inspector_of, may_clear_steps, require_contents
 from rota.console.io.sections.jobs.retry_plan import received_signals
-from rota.console.models.steps import JobSteps, job_message, job_step, page_links, step_chart
+from rota.console.models.steps import JobSteps, job_message, job_rejected, job_step, page_links, step_chart
 from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page
 from rota.queue.admin.details import TEXT_CHARS_MAX
@@ -47,7 +47,7 @@ class StepsPageParams(JobRef, frozen=True, kw_only=True):
 
 @section.operation("GET", "/jobs/{id}/steps", role=Role.VIEWER)
 async def list_job_steps(call: Call, params: StepListParams) -> JobSteps:
-    """List the steps of a job in order, and the signals and messages that it has not received.
+    """List the steps of a job in order, and the signals and messages that it has not received or has rejected.
 
     A tenant's user gets no steps of a job without a tenant.
     """
@@ -62,6 +62,7 @@ async def list_job_steps(call: Call, params: StepListParams) -> JobSteps:
         now=details.job.now,
         messages=[job_message(message) for message in timeline.messages],
         unread=timeline.unread,
+        rejected=job_rejected(timeline.rejected),
     )
 
 
@@ -98,5 +99,6 @@ async def _page(call: Call, job: JobRow, after: int, *, limit: int, result_chars
     timeline = await inspector.timeline(job, after=after, limit=limit + 1, result_chars=result_chars)
     if after and not timeline.total:
         # The total comes with the steps, so a page beyond the last one lacks it.
-        timeline = replace(await inspector.timeline(job, limit=1), steps=(), signals=(), messages=())
+        first = await inspector.timeline(job, limit=1)
+        timeline = replace(first, steps=(), signals=(), messages=(), rejected=timeline.rejected)
     return replace(timeline, steps=timeline.steps[:limit]), len(timeline.steps) > limit

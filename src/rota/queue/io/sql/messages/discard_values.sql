@@ -1,10 +1,10 @@
--- Discards the signals and messages that do not fit the types of their steps, fenced by epoch. The rules are in the
--- function discard_value.
+-- Moves the signals and messages that do not fit the types of their steps to rejected_values, fenced by epoch. The rules
+-- are in the function discard_value.
 -- Parameters: per write, $ids uuid[] (of the jobs, ascending), $epochs bigint[], $names text[], $tries integer[],
 --   $errors text[], $timeouts_s float8[] (null: none).
 --   $holder text (null: any holder), $now timestamptz or null.
 -- Rows: for each write whose lease is valid, its position (from 1), followed by the columns of steps.sql.
--- Locks: the jobs, as in record_steps.sql; the steps; the messages.
+-- Locks: the jobs, as in record_steps.sql; the steps; the messages; the oldest rejected values.
 -- Index: the primary keys.
 WITH held AS MATERIALIZED (
     SELECT g.*, coalesce($now::timestamptz, now()) AS now
