@@ -95,7 +95,14 @@ MERGES: dict[str, tuple[Any, Any, Any]] = {
         {"ids": [2, 3], "at": "b", "new": [9], "mixed": 4},
         {"ids": [1, 2, 3], "keep": 1, "at": "b", "new": [9], "mixed": 4},
     ),
-    "only the first level": ({"deep": {"ids": [1]}}, {"deep": {"ids": [2]}}, {"deep": {"ids": [2]}}),
+    "only the first level": (
+        {"ids": [1], "deep": {"ids": [1]}},
+        {"ids": [2], "deep": {"ids": [2]}},
+        {"ids": [1, 2], "deep": {"ids": [2]}},
+    ),
+    "an only field with lists": ({"a": {"ids": [1], "b": 1}}, {"a": {"ids": [2]}}, {"a": {"ids": [1, 2], "b": 1}}),
+    "an only field without": ({"a": {"b": 1}}, {"a": {"c": {"ids": [2]}}}, {"a": {"c": {"ids": [2]}}}),
+    "null": ({"ids": [1], "at": "a"}, {"ids": None, "at": None}, {"ids": [1], "at": None}),
     "array and object": ([1], {"ids": [2]}, {"ids": [2]}),
     "plain": (1, 2, 2),
 }

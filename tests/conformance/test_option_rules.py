@@ -42,7 +42,7 @@ async def stored(queue, option, job_id):
 
 
 async def add(queue, /, **options):
-    return (await queue.call("enqueue", build_job("work", **options), now=queue.now)).id
+    return (await queue.call("enqueue", build_job("work", [], **options), now=queue.now)).id
 
 
 @pytest.mark.parametrize("key", [rota.replace_key, rota.merge_key, rota.open_key])

@@ -169,7 +169,9 @@ def replace_key(key: str) -> Dedupe:
 def merge_key(key: str) -> Dedupe:
     """Like `queued_key`, but enqueueing a duplicate merges its payload into that of the queued job.
 
-    Arrays are concatenated. Other values are replaced, including those of a fixed-length type like `tuple[int, int]`.
+    Lists are concatenated, also in the fields of a task's only argument. Other values are replaced, including those
+    of a fixed-length type like `tuple[int, int]`. An enqueue raises `PayloadError` if its payload has no list, or if
+    the merged payload would exceed 16 MiB.
 
     Args:
         key: 1 to 500 characters.

@@ -10,7 +10,7 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Any, Final, TypedDict, Unpack
 
-from msgspec import Struct, structs
+from msgspec import Struct, json, structs
 
 from rota.errors import BatchNotFound, EnqueueError, JobNotFound, PayloadError
 from rota.formats.durations import Duration, to_seconds
@@ -23,6 +23,7 @@ from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, c
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.merging import rules_without_notes, stored_rules
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.round_trip import UNTYPED, PayloadType, encode_for_unknown_handler
@@ -30,6 +31,8 @@ from rota.queue.payloads.scalars import to_builtin
 
 TENANT_MAX: Final = 200
 """The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""
+ANY_PAYLOAD: Final[list[Any]] = []
+"""The payload of a job that is built to check its options. Even a merge key accepts it."""
 _FIELDS: Final = tuple(name.lstrip("_") for name in NewJob.__struct_fields__)
 
 
@@ -113,7 +116,7 @@ class ExpiredJob(NewJob, frozen=True, gc=False):
 
 def expired_job(kind: str, error: PayloadError, options: Mapping[str, Any]) -> NewJob:
     """Returns a job that raises this error if it is added."""
-    job = build_job(kind, **options)
+    job = build_job(kind, ANY_PAYLOAD, **options)
     return ExpiredJob(**structs.asdict(job), _reason=str(error), _path=error.path)
 
 
@@ -211,12 +214,22 @@ def payload_of(job: NewJob | ClaimedJob) -> str:
 
 
 def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any) -> NewJob:
-    """Returns the job with the rules that its payload needs if it has a merge key."""
+    """Returns the job with the rules that its payload needs if it has a merge key.
+
+    Raises:
+        PayloadError: The payload has no list to append to.
+    """
     if job.dedupe is None or job.dedupe.twin is not OnDuplicate.MERGE:
         return job
-    if not (rules := (payload_type or UNTYPED).merge_rules(payload)):
+    rules = (payload_type or UNTYPED).merge_rules(payload)
+    value = json.decode(job.payload)
+    stored = stored_rules(rules, value, kind=job.kind)
+    if not stored and not rules.merge_class and not rules_without_notes(value):
         return job
-    return with_payload(job, noted(job.payload, structs.replace(parse_notes(job._payload_notes), merge_rules=rules)))
+    note = parse_notes(job._payload_notes)
+    # A payload that has passed through JSON, as in a middleware, has only its notes to show its class.
+    note = structs.replace(note, merge_rules=stored, merge_class=rules.merge_class or note.merge_class)
+    return with_payload(job, noted(job.payload, note))
 
 
 def _unchanged(job: NewJob, payload: Any, options: Mapping[str, Any]) -> NewJob:

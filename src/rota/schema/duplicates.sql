@@ -36,10 +36,26 @@ BEGIN
     END IF;
     RETURN CASE WHEN duplicate.dedupe_scope <> 'queued' AND job.kind <> duplicate.kind THEN false
                 WHEN duplicate.dedupe_scope = 'merge' AND job.limit_key <> duplicate.limit_key THEN false
+                WHEN duplicate.dedupe_scope = 'merge'
+                 AND nullif(split_part(job.payload_notes, chr(10), 1), '')::json ->> 'merge_class'
+                     IS DISTINCT FROM (:notes_of(duplicate))::json ->> 'merge_class' THEN false
                 WHEN duplicate.order_key IS NULL THEN true
                 WHEN job.order_key IS DISTINCT FROM duplicate.order_key OR job.kind <> duplicate.kind
                   OR previous <> job.id THEN false
                 ELSE NOT :"schema".has_job_between(job.order_key, job.id, new_id) END;
+END
+$$;
+
+-- The rules by which a duplicate merges. Its notes have them, unless it was enqueued in SQL: then an only field that
+-- has lists is taken for a task's only argument.
+CREATE FUNCTION :"schema".merge_rules(notes text, payload jsonb) RETURNS jsonb LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF notes IS NOT NULL OR jsonb_typeof(payload) <> 'object' THEN
+        RETURN coalesce(notes::jsonb -> 'merge_rules', '{}');
+    END IF;
+    RETURN coalesce((
+        SELECT jsonb_build_object(min(f.key), '{}'::jsonb) FROM jsonb_each(payload) AS f
+        HAVING count(*) = 1 AND bool_and(f.value @? 'strict $.* ? (@.type() == "array")')), '{}');
 END
 $$;
 
@@ -58,23 +74,54 @@ BEGIN
 END
 $$;
 
+-- The index of the first added item in a merged array, and 0 for a value that has replaced another. For a merged object,
+-- the same for each field that was not kept as it was.
+CREATE FUNCTION :"schema".start_of_added(added jsonb, merged jsonb, rules jsonb) RETURNS jsonb
+    LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF jsonb_typeof(added) = 'array' THEN
+        RETURN to_jsonb(jsonb_array_length(merged) - jsonb_array_length(added));
+    ELSIF jsonb_typeof(added) = 'object' AND jsonb_typeof(rules) = 'object' THEN
+        RETURN coalesce((
+            SELECT jsonb_object_agg(f.key, :"schema".start_of_added(f.value, merged -> f.key, rules -> f.key))
+            FROM jsonb_each(added) AS f WHERE f.value <> 'null' OR merged -> f.key = 'null'), '{}');
+    END IF;
+    RETURN '0';
+END
+$$;
+
 -- The notes on a merged payload. The duplicate adds a line with the index at which its items start in each array, and its
 -- own notes. `parse_notes` in queue/payloads/note.py combines the lines.
 CREATE FUNCTION :"schema".merged_notes(earlier text, later text, added jsonb, merged jsonb) RETURNS text
     LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
-    starts jsonb := '0';
+    rules jsonb;
 BEGIN
     IF earlier IS NULL AND later IS NULL THEN
         RETURN NULL;
-    ELSIF jsonb_typeof(added) = 'array' THEN
-        starts := to_jsonb(jsonb_array_length(merged) - jsonb_array_length(added));
-    ELSIF jsonb_typeof(added) = 'object' THEN
-        SELECT coalesce(jsonb_object_agg(f.key, CASE jsonb_typeof(f.value)
-            WHEN 'array' THEN jsonb_array_length(merged -> f.key) - jsonb_array_length(f.value) ELSE 0 END), '{}')
-        INTO starts FROM jsonb_each(added) AS f;
     END IF;
-    RETURN concat(earlier, chr(10), '[', starts, ',', coalesce(later, '{}'), ']');
+    rules := :"schema".merge_rules(later, added);
+    -- The previous release cannot read the indexes of an only argument.
+    IF rules @? 'strict $.* ? (@.type() == "object")' THEN
+        later := coalesce('{"is_new":true,' || substr(later, 2), '{"is_new":true}');
+    END IF;
+    RETURN concat(earlier, chr(10), '[', :"schema".start_of_added(added, merged, rules), ',', coalesce(later, '{}'), ']');
+END
+$$;
+
+-- Raises an error if job `number` of an enqueue has made a merged payload larger than PAYLOAD_BYTES_MAX.
+CREATE FUNCTION :"schema".check_merged(number bigint, payload jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    written text := payload;
+BEGIN
+    IF octet_length(written) > 16777216 THEN
+        -- The limit is for JSON without spaces. json_strip_nulls removes them, and finds no null field to remove.
+        IF octet_length(json_strip_nulls(replace(written, ': null', ': true')::json)::text) > 16777216 THEN
+            RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
+                'rota: job %s of this enqueue cannot be merged, because the payload of the queued job would exceed 16 MiB: '
+                'use another key, or enqueue it again when that job has started', number);
+        END IF;
+    END IF;
 END
 $$;
 
@@ -111,11 +158,9 @@ BEGIN
     IF changes THEN
         due := coalesce(duplicate.run_after, coalesce(at, now()) + make_interval(secs => coalesce(duplicate.delay_s, 0)));
         IF way = 'merge' THEN
-            new_payload := :"schema".merged_by_rules(job.payload, added, notes::jsonb -> 'merge_rules');
+            new_payload := :"schema".merged_by_rules(job.payload, added, :"schema".merge_rules(notes, added));
             notes := :"schema".merged_notes(job.payload_notes, notes, added, new_payload);
-            IF pg_column_size(new_payload) > 33554432 THEN
-                PERFORM :"schema".refuse_job(number, duplicate.kind, new_payload, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
-            END IF;
+            PERFORM :"schema".check_merged(number, new_payload);
         END IF;
         UPDATE :"schema".open_jobs AS j
         SET payload = new_payload, payload_notes = notes, received_notes = NULL,

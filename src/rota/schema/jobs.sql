@@ -239,15 +239,15 @@ END
 $function$;
 
 -- What the payload of a queued job becomes when another with its key is merged into it: arrays are joined, also those
--- that stand under the same name in two objects; of anything else the later one stays.
+-- that stand under the same name in two objects, where a null adds no item; of anything else the later one stays.
 CREATE FUNCTION :"schema".merged(old jsonb, new jsonb) RETURNS jsonb
     LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $function$
     SELECT CASE
         WHEN jsonb_typeof(old) = 'array' AND jsonb_typeof(new) = 'array' THEN old || new
         WHEN jsonb_typeof(old) = 'object' AND jsonb_typeof(new) = 'object' THEN old || new || coalesce((
-            SELECT jsonb_object_agg(later.key, sooner.value || later.value)
+            SELECT jsonb_object_agg(later.key, sooner.value || coalesce(nullif(later.value, 'null'), '[]'))
             FROM jsonb_each(old) AS sooner JOIN jsonb_each(new) AS later ON later.key = sooner.key
-            WHERE jsonb_typeof(sooner.value) = 'array' AND jsonb_typeof(later.value) = 'array'), '{}')
+            WHERE jsonb_typeof(sooner.value) = 'array' AND jsonb_typeof(later.value) IN ('array', 'null')), '{}')
         ELSE new END
 $function$;
 

@@ -18,7 +18,7 @@ from uuid import UUID
 
 from rota.app import App
 from rota.app.declarations import KindOrHandler
-from rota.errors import EnqueueError
+from rota.errors import EnqueueError, PayloadError
 from rota.formats.durations import Duration, to_seconds
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.database import Target
@@ -374,7 +374,7 @@ class Memory:
         write, returned, error = await run_handler(job, host, call=call, random=self._random)
         try:
             state = self._write(write)
-        except EnqueueError as invalid:
+        except (EnqueueError, PayloadError) as invalid:
             reason, error = f"The jobs that follow cannot be added: {invalid}", invalid
             write = transitions.failed(lease, reason, from_message(transitions.INVALID_RESULT, reason))
             state = self._write(write)

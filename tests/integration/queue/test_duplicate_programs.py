@@ -59,11 +59,11 @@ async def test_tasks_that_share_a_key_keep_their_arguments(program):
     app, start = program
 
     @app.task
-    async def email(to: str) -> str:
+    async def email(to: str, cc: list[str] | None = None) -> str:
         return f"email to {to}"
 
     @app.task
-    async def sms(to: str) -> str:
+    async def sms(to: str, cc: list[str] | None = None) -> str:
         return f"sms to {to}"
 
     drain = start()
@@ -81,13 +81,8 @@ async def test_a_merge_extends_only_collections(program):
     async def resize(ids: tuple[int, ...], tags: set[str], size: tuple[int, int]) -> None:
         calls.append((ids, tags, size))
 
-    @app.job
-    async def move(ctx: rota.Context, to: tuple[int, int]) -> None:
-        calls.append(to)
-
     drain = start()
     for number, side in enumerate([32, 64, 64]):
         await resize.using(dedupe=rota.merge_key("resize")).aenqueue((number,), {str(side)}, size=(side, side))
-        await app.enqueue(move, (number, side), dedupe=rota.merge_key("move"))
     await drain()
-    assert sorted(calls, key=len) == [(2, 64), ((0, 1, 2), {"32", "64"}, (64, 64))]
+    assert calls == [((0, 1, 2), {"32", "64"}, (64, 64))]

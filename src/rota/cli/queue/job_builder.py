@@ -13,7 +13,7 @@ from rota.model.stored_options import with_fields
 from rota.queue.admin.manual import check_kind
 from rota.queue.arguments.option_fields import JOB_FIELDS, as_options, given_fields
 from rota.queue.job import NewJob
-from rota.queue.new_job import build_job
+from rota.queue.new_job import ANY_PAYLOAD, build_job
 from rota.queue.payloads.codec import decoder
 from rota.settings import shortened
 lazy from rota.worker.handlers.task_arguments import split_fields
@@ -52,7 +52,7 @@ class JobBuilder:
             try:
                 self._decoder_of(defaults.task)
                 self._options = as_options(given_fields(defaults))
-                build_job(defaults.task, **self._options)
+                build_job(defaults.task, ANY_PAYLOAD, **self._options)
             except (EnqueueError, PayloadError) as error:
                 raise SettingsError(str(error)) from None
 

@@ -4,16 +4,22 @@ The methods are named after the SQL functions that have the same rules.
 """
 
 import json
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
+from uuid import MAX
 
+from msgspec import structs
+
+from rota.errors import PayloadError
 from rota.model.ids import JobId
 from rota.model.stored_options import OPTIONS
-from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, State
+from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, Scope, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import REPLACING, MemoryRows, after
 from rota.queue.new_job import values_of
-from rota.queue.payloads.merging import merged
+from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_size
+from rota.queue.payloads.merging import MERGE_TOO_LARGE, merged, rules_without_notes
 from rota.queue.payloads.note import merged_notes, parse_notes
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
@@ -36,11 +42,41 @@ class MemoryDuplicates:
         new_limit_key = values.get("limit_key", row.limit_key)
         if way is OnDuplicate.MERGE and row.limit_key not in (None, new_limit_key):
             return False
+        if way is OnDuplicate.MERGE and _merge_class(row) != _merge_class(job):
+            return False
         if "order_key" not in values:
             return True
         if row.order_key != values["order_key"] or row.kind != job.kind:
             return False
         return not self._has_job_between(row, new_id)
+
+    def check_merged(self, jobs: Sequence[NewJob]) -> None:
+        """Raises `PayloadError` if a merge would make a payload too large. It changes no job."""
+        keys = {job.dedupe.key for job in jobs if job.dedupe and job.dedupe.twin is OnDuplicate.MERGE}
+        if not keys:
+            return
+        rows = {row.dedupe_key: row for row in self._rows.queued() if row.dedupe_scope is Scope.QUEUED}
+        holders: dict[str, NewJob] = {}  # Each has the payload that its key's job will have by then.
+        for number, job in enumerate(jobs, 1):
+            if job.dedupe is None or job.dedupe.scope is not Scope.QUEUED or job.dedupe.key not in keys:
+                continue
+            key, way = job.dedupe.key, job.dedupe.twin
+            row = rows.pop(key, None)
+            if row is not None and self.can_stand_in(row, job, way, JobId(MAX)):
+                holders[key] = NewJob(row.kind, row.payload or "{}", _payload_notes=row._payload_notes)
+            holder = holders.get(key)
+            if holder is not None and way is OnDuplicate.KEEP:
+                continue
+            holders[key] = job
+            if holder is None or way is not OnDuplicate.MERGE:
+                continue
+            if (holder.kind, _merge_class(holder)) == (job.kind, _merge_class(job)):
+                payload, _ = _merged(holder, job)
+                holders[key] = structs.replace(holder, payload=payload)
+                try:
+                    check_size(payload, what="payload", stored_max=PAYLOAD_BYTES_MAX)
+                except PayloadError:
+                    raise PayloadError(f"rota: job {number} of this enqueue {MERGE_TOO_LARGE}") from None
 
     def apply(self, row: JobRow, job: NewJob, dedupe: Dedupe, new_id: JobId, at: datetime) -> None:
         """Changes the job that stands in for a duplicate."""
@@ -184,12 +220,19 @@ def _newer_columns(job: NewJob) -> dict[str, Any]:
     return columns
 
 
-def _merged(row: JobRow, job: NewJob) -> tuple[str, str | None]:
+def _merge_class(job: JobRow | NewJob) -> str | None:
+    return parse_notes((job._payload_notes or "").partition("\n")[0] or None).merge_class
+
+
+def _merged(row: JobRow | NewJob, job: NewJob) -> tuple[str, str | None]:
     """Returns the merged payload and its notes."""
     added = json.loads(job.payload)
-    rules = parse_notes(job._payload_notes).merge_rules or {}
+    rules = rules_without_notes(added)
+    if job._payload_notes is not None:
+        rules = parse_notes(job._payload_notes).merge_rules or {}
     whole = merged(json.loads(row.payload or "{}"), added, rules)
-    return json.dumps(whole), merged_notes(row._payload_notes, job._payload_notes, added, whole)
+    text = json.dumps(whole, ensure_ascii=False, separators=(",", ":"))
+    return text, merged_notes(row._payload_notes, job._payload_notes, added, whole, rules)
 
 
 def deadline(values: dict[str, Any], due: datetime, at: datetime) -> datetime | None:

@@ -49,11 +49,12 @@ class MemoryEnqueue:
         self._rows.last_runs[failed.id] = LastRun(run.failed_step, (*run.undo_jobs, added.id))
 
     def validate(self, jobs: Sequence[NewJob]) -> None:
-        """Raises `EnqueueError` if the database would reject one of the jobs."""
+        """Raises `EnqueueError` or `PayloadError` if the database would reject one of the jobs."""
         for number, job in enumerate(jobs, 1):
             error = _validation_error(job) or self._after_error(job)
             if error is not None:
                 raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+        self.duplicates.check_merged(jobs)
 
     def _after_error(self, job: NewJob) -> str | None:
         unknown = self._dependencies.unknown(None, job.after)

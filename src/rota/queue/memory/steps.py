@@ -5,7 +5,7 @@ from datetime import datetime
 
 from msgspec import structs
 
-from rota.errors import EnqueueError, JobNotFound, SignalRefused
+from rota.errors import EnqueueError, JobNotFound, PayloadError, SignalRefused
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.arguments.signals import unread_problem
@@ -223,7 +223,7 @@ class MemorySteps:
             return Rejected("a child with the order_key of its parent could not start before the parent has ended")
         try:
             child = self._enqueuer.enqueue(structs.replace(write.job, parent_id=write.lease.job_id), now=at)
-        except EnqueueError as error:
+        except (EnqueueError, PayloadError) as error:
             return Rejected(str(error))
         self._dependencies.add(write.lease.job_id, [child.id])
         result = None if child.created else "false"

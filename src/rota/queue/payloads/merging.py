@@ -1,54 +1,153 @@
-"""Merges the payloads of a merge key. An array that is one value, such as a size, is replaced and not extended.
+"""Merges the payloads of a merge key: lists are extended, and other fields are replaced.
 
-JSON does not tell the two kinds of array apart, so an enqueue derives rules from the payload's type.
+JSON does not tell a list from an array that is one value, such as a size, nor a task's only argument from any other
+field. So an enqueue derives rules from the payload's type, and stores them in its notes.
 """
 
 import typing
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Final
+from types import NoneType
+from typing import Any, Final, Literal
 
 import msgspec
 
+from rota.errors import PayloadError
 from rota.queue.payloads import annotations
 
-type Rules = str | Mapping[str, Rules]
-"""Either `REPLACE`, or the rules of those fields that need any."""
+type StoredRules = Mapping[str, str | StoredRules]
+"""By field: `REPLACE`, or the rules of an object that merges as a whole payload does."""
+type _Shape = Literal["list", "replace", "unknown"]
 REPLACE: Final = "replace"
+MERGE_TOO_LARGE: Final = (
+    "cannot be merged, because the payload of the queued job would exceed 16 MiB: "
+    "use another key, or enqueue it again when that job has started"
+)
+"""The end of the error that the SQL function `check_merged` raises."""
 
 
-def merged(old: Any, new: Any, rules: Rules) -> Any:
-    """Merges two JSON values like the SQL function `merged_by_rules`."""
-    if isinstance(rules, str):
-        return new
-    if isinstance(old, dict) and isinstance(new, dict):
-        result = old | new
-        for name, value in new.items():
-            if name in old and (name in rules or isinstance(value, list)):
-                result[name] = merged(old[name], value, rules.get(name, {}))
-        return result
-    if isinstance(old, list) and isinstance(new, list):
-        return old + new
-    return new
+@dataclass(frozen=True, slots=True)
+class Rules:
+    """What the type of a payload says about merging it.
+
+    Attributes:
+        shape: Whether the payload itself is declared as a list, or as an array that is one value.
+        fields: The same for its fields, by their names in JSON.
+        other_fields: The same for the other entries of a mapping.
+        only_argument: The name and the rules of a task's only argument.
+        merge_class: The class of a record whose type allows others too. It merges only with its own class.
+    """
+
+    shape: _Shape = "unknown"
+    fields: Mapping[str, _Shape] = frozendict()
+    other_fields: _Shape = "unknown"
+    only_argument: tuple[str, Rules] | None = None
+    merge_class: str | None = None
 
 
 def rules_for(annotation: Any, value: Any) -> Rules:
     """Returns the rules for a payload of this type."""
-    if _is_one_value(annotation, value):
-        return REPLACE
+    allowed = [one for one in annotations.alternatives(annotation) if one is not NoneType]
+    cls = type(value)
+    of_entries: Any = Any
+    types: dict[str, Any] = {}
+    for one in allowed:
+        origin = typing.get_origin(one) or one
+        if not isinstance(origin, type):
+            continue
+        if annotations.has_fields(origin):
+            types |= _stored_fields(origin)
+        elif issubclass(origin, Mapping) and len(typing.get_args(one)) == 2:
+            of_entries = typing.get_args(one)[1]
+
+    merge_class = None
     given = value if isinstance(value, Mapping) else {}
-    _, of_values = annotations.of_entries([annotation])
-    fields = dict.fromkeys(given, of_values[0])
-    for one in (*annotations.alternatives(annotation), type(value)):
-        cls = typing.get_origin(one) or one
-        if isinstance(cls, type) and annotations.has_fields(cls):
-            fields |= _stored_fields(cls)
-    return rules_for_fields(fields, given)
+    if annotations.is_record(cls):
+        types = _stored_fields(cls)
+        given = {name: getattr(value, name, None) for name in annotations.of_fields(cls)}
+        if [typing.get_origin(one) or one for one in allowed] not in ([cls], [Any]):
+            merge_class = cls.__qualname__
+    types = {name: of_entries for name in given if isinstance(value, Mapping) and isinstance(name, str)} | types
+
+    only_argument = None
+    if allowed == [Any] and len(given) == 1 and isinstance(value, Mapping):
+        # This may be the payload of a task that another program declares.
+        [(name, item)] = given.items()
+        only_argument = name, _rules_without_type(item)
+    fields = {name: _shape_of(declared, given.get(name)) for name, declared in types.items()}
+    return Rules(_shape_of(annotation, value), fields, _shape_of(of_entries, None), only_argument, merge_class)
 
 
-def rules_for_fields(types: Mapping[str, Any], values: Mapping[str, Any]) -> Rules:
-    """Returns the rules for an object whose fields have these types."""
-    return {name: REPLACE for name, annotation in types.items() if _is_one_value(annotation, values.get(name))}
+def _rules_without_type(value: Any) -> Rules:
+    return rules_for(dict[str, Any] if isinstance(value, Mapping) else Any, value)
+
+
+def rules_for_arguments(types: Mapping[str, Any], values: Mapping[str, Any], *, only: str | None) -> Rules:
+    """Returns the rules for the arguments of a task. `only` is the name of its parameter, if it has just one."""
+    fields = {name: _shape_of(annotation, values.get(name)) for name, annotation in types.items()}
+    if only is None:
+        return Rules(fields=fields)
+    own = rules_for(types[only], values.get(only))
+    return Rules(fields=fields, only_argument=(only, own), merge_class=own.merge_class)
+
+
+def stored_rules(rules: Rules, payload: Any, *, kind: str) -> StoredRules:
+    """Returns the rules to store with a JSON value. Raises `PayloadError` if it has no list to append to."""
+    argument = None
+    if rules.only_argument is not None and isinstance(payload, dict):
+        name, own = rules.only_argument
+        if isinstance(payload.get(name), dict):
+            argument, rules, payload = name, own, payload[name]
+    if not _has_list(rules, payload):
+        raise PayloadError(
+            f"A job of task {kind!r} has a merge key, but no list to append to. A merge extends the lists that are "
+            "arguments, or fields of the payload or of a task's only argument. Put the items in such a list, or use "
+            "rota.replace_key to keep only the last payload."
+        )
+    names = payload if isinstance(payload, dict) else ()
+    replaced = {name: REPLACE for name in names if rules.fields.get(name, rules.other_fields) == REPLACE}
+    return replaced if argument is None else {argument: replaced}
+
+
+def _has_list(rules: Rules, payload: Any) -> bool:
+    """Returns whether a JSON value has a list, or leaves out one that its type declares."""
+    if isinstance(payload, list):
+        return rules.shape != REPLACE
+    if not isinstance(payload, dict):
+        return False
+    if any(shape == "list" and payload.get(name) is None for name, shape in rules.fields.items()):
+        return True
+    if not payload:
+        return rules.other_fields == "list"
+    arrays = (name for name, value in payload.items() if isinstance(value, list))
+    return any(rules.fields.get(name, rules.other_fields) != REPLACE for name in arrays)
+
+
+def rules_without_notes(payload: Any) -> StoredRules:
+    """Returns the rules for a JSON value that was enqueued in SQL, like the SQL function `merge_rules`."""
+    if isinstance(payload, dict) and len(payload) == 1:
+        [(name, value)] = payload.items()
+        if isinstance(value, dict) and any(isinstance(field, list) for field in value.values()):
+            return {name: {}}
+    return {}
+
+
+def merged(old: Any, new: Any, rules: str | StoredRules) -> Any:
+    """Merges two JSON values like the SQL function `merged_by_rules`."""
+    if isinstance(rules, str):
+        return new
+    if isinstance(old, list) and isinstance(new, list):
+        return old + new
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return new
+    result = old | new
+    for name in old.keys() & new.keys():
+        if name in rules or isinstance(new[name], list):
+            result[name] = merged(old[name], new[name], rules.get(name, {}))
+        elif new[name] is None and isinstance(old[name], list):
+            result[name] = old[name]  # An optional list that was left out has no items to add.
+    return result
 
 
 def _stored_fields(cls: Any) -> dict[str, Any]:
@@ -62,14 +161,24 @@ def _stored_fields(cls: Any) -> dict[str, Any]:
     return types
 
 
-def _is_one_value(annotation: Any, value: Any) -> bool:
-    """Returns whether an array of this type is one value. If the type also allows a collection, the value decides."""
+def _shape_of(annotation: Any, value: Any) -> _Shape:
+    """Returns what an array of this type stands for. If the type allows both kinds of array, the value decides."""
     members = annotations.alternatives(annotation)
-    others = [one for one in members if not _has_fixed_length(one)]
-    allows_collection = any(annotations.allows(others, sample) for sample in ([0], (0,), {0}))
-    if allows_collection:
-        return _has_fixed_length(type(value))
-    return len(others) < len(members)
+    if _has_fixed_length(type(value)):
+        return REPLACE
+    if any(map(_is_list, members)):
+        return "list"
+    if Any not in members and any(map(_has_fixed_length, members)):
+        return REPLACE
+    return "unknown"
+
+
+def _is_list(annotation: Any) -> bool:
+    """Returns whether this is a collection of any length that is stored as an array."""
+    cls = typing.get_origin(annotation) or annotation
+    if not isinstance(cls, type) or _has_fixed_length(annotation):
+        return False
+    return issubclass(cls, Collection) and not issubclass(cls, Mapping | str | bytes | bytearray | memoryview | Enum)
 
 
 def _has_fixed_length(annotation: Any) -> bool:

@@ -41,6 +41,7 @@ class Note(Struct, omit_defaults=True):
         is_new: Whether the previous release would misread the value; see `schema/previous_release.sql`.
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
+        merge_class: Likewise; see `merging.Rules`.
     """
 
     order: tuple[str, ...] = field(default=(), name="o")
@@ -60,6 +61,7 @@ class Note(Struct, omit_defaults=True):
     is_new: bool = False
     snapshot: Snapshot | None = None
     merge_rules: Any = None
+    merge_class: str | None = None
 
     def part(self, key: str | int) -> Note:
         """Returns the note on a key or an index, which may be empty."""
@@ -90,7 +92,7 @@ class Snapshot(Struct, omit_defaults=True):
 NO_NOTE: Final = Note()
 
 _decode: Final = msgspec.json.Decoder(Note).decode
-_decode_merge: Final = msgspec.json.Decoder(tuple[dict[str, int] | int, Note]).decode
+_decode_merge: Final = msgspec.json.Decoder(tuple[Any, Note]).decode
 _canonical: Final = msgspec.json.Encoder(order="sorted").encode
 
 
@@ -132,40 +134,60 @@ def parse_notes(notes: str | None) -> Note:
     first, *merges = notes.split("\n")
     note = _decode(first or "{}")
     for starts, added in map(_decode_merge, merges):
-        if isinstance(starts, int):
-            note = _appended(note, added, starts)
-        else:
-            parts = {key: _appended(note.part(key), added.part(key), start) for key, start in starts.items()}
-            note = msgspec.structs.replace(added, parts=note.parts | parts, each=note.each)
+        note = _appended(note, added, starts)
     return note
 
 
-def merged_notes(earlier: str | None, later: str | None, added: Any, merged: Any) -> str | None:
-    """Returns the notes on a merged payload, like the SQL function."""
+def merged_notes(earlier: str | None, later: str | None, added: Any, merged: Any, rules: Any) -> str | None:
+    """Returns the notes on a payload that was merged by these rules, like the SQL function."""
     if earlier is None and later is None:
         return None
-    starts: int | dict[str, int]
-    if isinstance(added, dict):
-        starts = {key: _start_of(value, merged[key]) for key, value in added.items()}
-    else:
-        starts = _start_of(added, merged)
-    starts_text = msgspec.json.encode(starts).decode()
-    return f"{earlier or ''}\n[{starts_text},{later or '{}'}]"
+    starts = _start_of(added, merged, rules)
+    if any(isinstance(rule, dict) for rule in rules.values()):
+        later = format_notes(msgspec.structs.replace(parse_notes(later), is_new=True))
+    return f"{earlier or ''}\n[{msgspec.json.encode(starts).decode()},{later or '{}'}]"
 
 
-def _start_of(added: Any, merged: Any) -> int:
-    """Returns the index of the first added item in a merged array, and 0 for a value that has replaced another."""
+def _start_of(added: Any, merged: Any, rules: Any) -> Any:
+    """Returns the index of the first added item in a merged array, and 0 for a value that has replaced another.
+
+    For a merged object, it returns the same for each field that was not kept as it was.
+    """
     if isinstance(added, list):
         return len(merged) - len(added)
-    return 0
+    if not (isinstance(added, dict) and isinstance(rules, dict)):
+        return 0
+    changed = (key for key, value in added.items() if value is not None or merged[key] is None)
+    return {key: _start_of(added[key], merged[key], rules.get(key)) for key in changed}
 
 
-def _appended(old: Note, new: Note, start: int) -> Note:
-    """Returns the note on an array whose items from `start` on are new. With 0, any value has replaced the old one."""
-    if start == 0:
-        return new
-    parts = dict(old.parts)
-    if old.each != new.each:
-        parts = {str(index): old.part(index) for index in range(start)}
-    parts |= {str(int(index) + start): one for index, one in new.parts.items()}
-    return Note(parts=parts, each=new.each, is_required=old.is_required or new.is_required)
+def _appended(old: Note, new: Note, starts: Any) -> Note:
+    """Returns the note on a merged value, given the result of `_start_of`."""
+    if starts == 0:
+        return msgspec.structs.replace(new, is_new=old.is_new or new.is_new)
+    order, each = new.order, new.each
+    has_root = any(one.type and "root" in one.parts for one in (old, new))
+    if has_root and (isinstance(starts, int) or "root" not in starts):
+        parts = {"root": _appended(old.part("root"), new.part("root"), starts)}
+        extended = {"root"}
+    elif isinstance(starts, int):
+        parts = dict(old.parts)
+        if old.each != each:
+            parts = {str(index): old.part(index) for index in range(starts)}
+        parts |= {str(int(index) + starts): one for index, one in new.parts.items()}
+        extended = set()
+    else:
+        parts = old.parts | {key: _appended(old.part(key), new.part(key), start) for key, start in starts.items()}
+        order, each = tuple(dict.fromkeys(old.order + order)), old.each
+        extended = {key for key in (*old.changed, *new.changed) if starts.get(key) != 0}
+    # The checksums are those of the separate lists, whose items their validators have converted once.
+    converted = extended & (old.changed.keys() | new.changed.keys()) if old.type and new.type else ()
+    return msgspec.structs.replace(
+        new,
+        order=order,
+        parts=parts,
+        each=each,
+        changed=new.changed | dict.fromkeys(converted, ANY_VALUE),
+        is_required=old.is_required or new.is_required,
+        is_new=old.is_new or new.is_new,
+    )

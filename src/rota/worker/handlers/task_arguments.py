@@ -170,7 +170,9 @@ class Arguments(PayloadType, CustomPayload):
     def merge_rules(self, value: Any) -> merging.Rules:
         """Returns the rules by which a merge key combines these arguments with earlier ones."""
         named = value if isinstance(value, Mapping) else {}
-        return merging.rules_for_fields({name: one.annotation for name in named if (one := self._find(name))}, named)
+        types = {name: one.annotation for name in (*self._names, *named) if (one := self._find(name))}
+        has_one = len(self._names) == 1 and not self._extra
+        return merging.rules_for_arguments(types, named, only=self._names[0] if has_one else None)
 
     def for_batch(self, text: str) -> str:
         """Checks that the counts, which a batch adds to its follow-up's payload, do not clash with an argument."""

@@ -58,7 +58,7 @@ def test_a_checksum_ignores_the_order_of_keys_and_the_sign_of_zero():
     ],
 )
 def test_a_merge_appends_a_line_with_the_index_of_the_new_items(earlier, later, added, merged, expected):
-    assert merged_notes(earlier, later, added, merged) == expected
+    assert merged_notes(earlier, later, added, merged, {}) == expected
 
 
 @pytest.mark.parametrize(
@@ -71,11 +71,11 @@ def test_a_merge_appends_a_line_with_the_index_of_the_new_items(earlier, later, 
     ],
 )
 def test_appended_items_keep_their_notes(earlier, later, items):
-    note = parse_notes(merged_notes(format_notes(earlier), format_notes(later), [3], [1, 2, 3]))
+    note = parse_notes(merged_notes(format_notes(earlier), format_notes(later), [3], [1, 2, 3], {}))
     assert [note.part(index) for index in range(3)] == items
 
 
 def test_a_merged_field_replaces_only_its_own_note():
     earlier, later = Note(parts={"kept": A, "replaced": A}), Note(parts={"replaced": B})
-    notes = merged_notes(format_notes(earlier), format_notes(later), {"replaced": 2}, {"kept": 1, "replaced": 2})
+    notes = merged_notes(format_notes(earlier), format_notes(later), {"replaced": 2}, {"kept": 1, "replaced": 2}, {})
     assert parse_notes(notes).parts == {"kept": A, "replaced": B}

@@ -54,7 +54,7 @@ def test_a_subclass_that_the_reader_lacks_is_an_error():
     with pytest.raises(rota.PayloadError, match="Offer, which this process has not imported"):
         decoder(model(net=int))(text)
     added = sent([create_model("Offer", __base__=base, discount=(int, ...))(net=9, discount=2)], list[base])
-    merged = noted('[{"net": 1}, {"net": 9, "discount": 2}]', merged_notes(None, notes_of(added), [2], [1, 2]))
+    merged = noted('[{"net": 1}, {"net": 9, "discount": 2}]', merged_notes(None, notes_of(added), [2], [1, 2], {}))
     with pytest.raises(rota.PayloadError, match="has not imported"):
         decoder(list[model(net=int)])(merged)
 

@@ -18,9 +18,10 @@ from functools import partial
 from typing import Any, Final, cast
 from uuid import UUID
 
-from rota.errors import EnqueueError, SchemaError
+from rota.errors import EnqueueError, PayloadError, SchemaError
 from rota.io.postgres import framework
 from rota.queue.client.placeholders import by_name, named, numbered
+from rota.queue.payloads.merging import MERGE_TOO_LARGE
 
 Row = Mapping[str, Any]
 ClassName = tuple[str, str]
@@ -109,11 +110,11 @@ def uses_utf8(conn: Any) -> bool:
     return "utf" in getattr(conn.get_settings(), "client_encoding", "utf8").lower()
 
 
-def translate_error(error: BaseException, *, schema: str) -> EnqueueError | SchemaError | None:
+def translate_error(error: BaseException, *, schema: str) -> EnqueueError | PayloadError | SchemaError | None:
     """Translates any library's error into Rota's. Returns None if the error should propagate unchanged."""
     state, message = _state_and_message(error)
     if state == _INVALID_PARAMETER and message.startswith("rota: "):
-        return EnqueueError(message)
+        return PayloadError(message) if MERGE_TOO_LARGE in message else EnqueueError(message)
     # The message may be in any language, but it names the missing object. Check that it is ours, because a trigger of
     # the caller's can raise the same error.
     if state in _MISSING and re.search(rf"\b{re.escape(schema)}\b", message):
@@ -133,7 +134,8 @@ def _state_and_message(error: BaseException) -> tuple[str | None, str]:
         if isinstance(found, str):
             state = found
             message = getattr(getattr(inner, "diag", None), "message_primary", None) or str(inner).partition("\n")[0]
-        inner = getattr(inner, "orig", None) or inner.__cause__
+        cause = getattr(inner, "orig", None) or inner.__cause__
+        inner = None if cause is inner else cause  # The pool raises a data error from itself.
     return state, message
 
 

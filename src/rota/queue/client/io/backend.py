@@ -25,7 +25,7 @@ from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch,
 lazy from rota.interfaces.commands import QueuePosition
 lazy from rota.io import sync_bridge
 lazy from rota.io.postgres import migrate
-lazy from rota.io.postgres.error_classes import is_denied
+lazy from rota.io.postgres.error_classes import is_data_error, is_denied
 lazy from rota.queue.client.io import adapters, batches, bulk, steps
 lazy from rota.queue.client.io.single import statement_for
 lazy from rota.queue.client.io.streams import NextItems, StreamReaders
@@ -315,10 +315,6 @@ class DatabaseBackend:
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the caller's transaction or in a new one."""
         if conn is None:
-            # Only the database can find that a job of `after` does not exist, and `fetch_on` translates its error.
-            if job.after:
-                async with (await self._database()).acquire() as own:
-                    return await self.enqueue(job, conn=own)
             return await self._enqueue_in_pool(await self._database(), job)
         name, args = enqueue_statement(job)
         return _enqueued((await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))[0])
@@ -348,11 +344,20 @@ class DatabaseBackend:
         if conn is not None:
             name, args = enqueue_statement(job)
             return _enqueued(adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema())[0])
-        if job.after or not may_run_directly():
+        if not may_run_directly():
             return self.wait_for(lambda: self.enqueue(job, conn=None))
         name, args = statement_for(job)
-        rows = self._fetch_directly(self._sql(name), args)
+        try:
+            rows = self._fetch_directly(self._sql(name), args)
+        except Exception as error:
+            self._raise_refusal(error)
+            raise
         return self.wait_for(lambda: self._enqueue_and_count(job)) if rows is None else _enqueued(rows[0])
+
+    def _raise_refusal(self, error: Exception) -> None:
+        """Raises Rota's error for what only the database can find, such as an unknown job in `after`."""
+        if is_data_error(error) and (refusal := adapters.translate_error(error, schema=self._schema())):
+            raise refusal from error
 
     async def _enqueue_and_count(self, job: NewJob) -> Enqueued:
         database = await self._database()
@@ -370,6 +375,9 @@ class DatabaseBackend:
                 raise
             self._may_insert = False
             return await self._enqueue_in_pool(database, job)
+        except Exception as error:
+            self._raise_refusal(error)
+            raise
         return _enqueued(rows[0])
 
     def fetch_sync(self, text: str, args: Sequence[Any]) -> list[Any]:

@@ -18,7 +18,7 @@ from rota.queue.conditions import KeyLimit
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Dedupe, Enqueued, NewJob
 from rota.queue.limits import Rate
-from rota.queue.new_job import KindRules, build_job, values_of, with_merge_rules, with_payload, with_tenant
+from rota.queue.new_job import ANY_PAYLOAD, KindRules, build_job, values_of, with_merge_rules, with_payload, with_tenant
 from rota.queue.payloads.noted import noted
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
@@ -148,7 +148,7 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
         payload_type = None if same_payload else registry.payload_type(pending.kind)
         changed = build_job(
             KindRules(pending.kind, lambda: payload_type),
-            None if same_payload else pending.payload,
+            ANY_PAYLOAD if same_payload else pending.payload,
             job_metadata.with_metadata(job.trace, pending.metadata),
             parent=job.parent_id,
             **{name: getattr(pending, name) for name in _OPTIONS},
@@ -158,7 +158,9 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
         raise
     # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
     text = noted(job.payload if same_payload else changed.payload, job._payload_notes or changed._payload_notes)
-    changed = with_merge_rules(with_payload(changed, text), registry.payload_type(changed.kind), pending.payload)
+    changed = with_payload(changed, text)
+    if not same_payload or changed.dedupe != job.dedupe:
+        changed = with_merge_rules(changed, registry.payload_type(changed.kind), pending.payload)
     return structs.replace(
         with_tenant(changed, None),
         batch_id=job.batch_id,

@@ -3,6 +3,7 @@
 from typing import Annotated, Any, Final
 from uuid import UUID
 
+import asyncpg
 import msgspec
 from msgspec import Meta, Raw, Struct
 
@@ -92,7 +93,10 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     for field, job_id in (("parent_id", job.parent_id), *(("after", one) for one in job.after)):
         if job_id is not None and not call.user.owns((await find_job(call, job_id, field=field)).job.tenant):
             raise Problem(403, f"You can name only jobs of the tenant {call.user.tenant}.", field=field)
-    enqueued = await Store(call.database).enqueue(job)
+    try:
+        enqueued = await Store(call.database).enqueue(job)
+    except asyncpg.DataError as error:
+        raise Problem(400, str(error).removeprefix("rota: "), field="payload") from None
     call.audit["id"] = str(enqueued.id)
     return EnqueuedJob(enqueued.id, enqueued.created)
 

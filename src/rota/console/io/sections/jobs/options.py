@@ -13,7 +13,7 @@ from rota.io import tracing
 from rota.model.stored_options import LEFT_OUT
 from rota.queue.arguments.option_fields import FIELDS, Field, as_options
 from rota.queue.job import NewJob
-from rota.queue.new_job import build_job, with_merge_rules, with_payload
+from rota.queue.new_job import ANY_PAYLOAD, build_job, with_merge_rules, with_payload
 from rota.queue.payloads.codec import readable
 from rota.queue.payloads.dict_order import note_on_json
 from rota.queue.payloads.noted import noted, notes_of
@@ -69,7 +69,7 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
     def build(without: str | None = None) -> NewJob | str:
         try:
             options = as_options({name: value for name, value in fields.items() if FIELDS[name].option != without})
-            return build_job(untyped, None, tracing.current(), **options)
+            return build_job(untyped, ANY_PAYLOAD, tracing.current(), **options)
         except (EnqueueError, PayloadError) as error:
             return str(error)
 
@@ -78,4 +78,7 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
     value = readable(str(payload))
     job = with_payload(built, noted(payload, notes_of(payload) or note_on_json(value)))
-    return job if job.dedupe is None else with_merge_rules(job, rules.payload_type(), value)
+    try:
+        return with_merge_rules(job, rules.payload_type(), value)
+    except PayloadError as error:
+        raise Problem(400, str(error), field="payload") from None

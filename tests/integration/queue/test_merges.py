@@ -1,0 +1,193 @@
+"""What a task receives after several enqueues with one merge key, from both stores."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Annotated, TypedDict
+from zoneinfo import ZoneInfo
+
+import msgspec
+import pytest
+from pydantic import AfterValidator, BaseModel, RootModel
+
+import rota
+
+KEY = rota.merge_key("k")
+MIB = 1024 * 1024
+
+
+@dataclass
+class Data:
+    ids: list[int] | None
+    size: tuple[int, int]
+
+
+class Model(BaseModel):
+    ids: list[int] | None
+    size: tuple[int, int]
+
+
+class Struct(msgspec.Struct):
+    ids: list[int] | None
+    size: tuple[int, int]
+
+
+class Typed(TypedDict):
+    ids: list[int] | None
+    size: tuple[int, int]
+
+
+class Patch(BaseModel):
+    title: str = ""
+    body: str = ""
+
+
+class Urgent(Patch):
+    at: datetime
+
+
+class Changes(BaseModel):
+    patches: list[Patch] = []
+    rows: list[dict[str, int]] = []
+    cents: list[Annotated[int, AfterValidator(lambda euros: euros * 100)]] = []
+
+
+@dataclass
+class Edits:
+    patches: list[Patch]
+
+
+@dataclass
+class Names:
+    names: list[str]
+
+
+def collecting(app, annotation):
+    calls = []
+
+    @app.task(max_tries=1)
+    async def collect(items: annotation) -> None:
+        calls.append(items)
+
+    return collect.using(dedupe=KEY), calls
+
+
+@pytest.mark.parametrize("cls", [Data, Model, Struct, Typed])
+async def test_an_only_argument_merges_as_a_whole_payload_does(program, cls):
+    app, start = program
+    collect, calls = collecting(app, cls)
+    drain = start()
+    for side, ids in enumerate([[1], [2, 3], None, [4], None]):
+        await collect.aenqueue(cls(ids=ids, size=(side, side)))
+    await drain()
+    assert calls == [cls(ids=[1, 2, 3, 4], size=(4, 4))]
+
+
+async def test_a_dict_keeps_its_entries_in_order(program):
+    app, start = program
+    collect, calls = collecting(app, dict[str, list[int]])
+    drain = start()
+    for items in [{"zzz": [1], "b": [2]}, {}, {"b": [3]}, {"zzz": [4], "a": [5]}]:
+        await collect.aenqueue(items)
+    await drain()
+    assert [list(call.items()) for call in calls] == [[("zzz", [1, 4]), ("b", [2, 3]), ("a", [5])]]
+
+
+async def test_the_items_of_an_only_argument_keep_their_notes(program):
+    app, start = program
+    collect, calls = collecting(app, Changes)
+    drain = start()
+    await collect.aenqueue(Changes(patches=[Patch(title="a")], rows=[{"zz": 1, "a": 2}], cents=[1]))
+    await collect.aenqueue(Changes(patches=[Patch(body="b")] * 3, cents=[2]))
+    await collect.aenqueue(Changes(rows=[{"a": 3, "zz": 4}]))
+    await drain()
+    [got] = calls
+    patches = [{"title": "a"}, *[{"body": "b"}] * 3]
+    assert got.model_dump(exclude_unset=True) == {"patches": patches, "rows": got.rows, "cents": [100, 200]}
+    assert [list(row) for row in got.rows] == [["zz", "a"], ["a", "zz"]]
+
+
+@pytest.mark.parametrize("cls", [Edits, RootModel[list[Patch | Urgent]]])
+async def test_the_items_keep_their_classes(program, cls):
+    app, start = program
+    collect, calls = collecting(app, cls)
+    drain = start()
+    patches = [Patch(), Urgent(at=datetime(2030, 1, 1, tzinfo=ZoneInfo("Europe/Paris"))), Patch(body="b")]
+    for patch in patches:
+        await collect.aenqueue(cls([patch]))
+    await drain()
+    assert repr(calls) == repr([cls(patches)])
+
+
+async def test_records_of_different_classes_are_not_merged(program):
+    app, start = program
+    collect, calls = collecting(app, Data | Names)
+    drain = start()
+    for items in [Data([1], (0, 0)), Data([2], (0, 0)), Names(["a"]), Names(["b"])]:
+        await collect.aenqueue(items)
+    await drain()
+    assert sorted(calls, key=repr) == [Data([1, 2], (0, 0)), Names(["a", "b"])]
+
+
+async def test_one_of_several_arguments_is_replaced_with_its_lists(program):
+    (app, start), calls = program, []
+
+    @app.task
+    async def export(options: dict[str, list[str]], ids: list[int] | None = None) -> None:
+        calls.append((options, ids))
+
+    drain = start()
+    await export.using(dedupe=KEY).aenqueue({"columns": ["a"]}, [1])
+    await export.using(dedupe=KEY).aenqueue({"columns": ["b"]})
+    await drain()
+    assert calls == [({"columns": ["b"]}, [1])]
+
+
+@pytest.mark.parametrize("store_dsn", ["memory"], indirect=True)
+@pytest.mark.parametrize("edits", [False, True])
+async def test_a_merge_passes_through_middleware(program, edits):
+    app, start = program
+    collect, calls = collecting(app, Data)
+
+    @app.enqueue_middleware
+    def change(job):
+        job.priority = 1
+        job.payload["items"]["size"][0] = int(edits)
+        yield
+
+    drain = start()
+    for number in (1, 2):
+        await collect.aenqueue(Data([number], (0, number)))
+    await drain()
+    assert calls == [Data([1, 2], (edits, 2))]
+
+
+def test_a_merge_without_a_list_is_refused():
+    app = rota.App()
+
+    @app.task
+    def one(patch: Patch) -> None: ...
+
+    @app.task
+    def two(data: Data, size: tuple[int, int] = (0, 0)) -> None: ...
+
+    for task, value in [(one, Patch()), (two, Data([1], (0, 0)))]:
+        with pytest.raises(rota.PayloadError, match="has a merge key, but no list to append to"):
+            task.using(dedupe=KEY).new(value)
+    with pytest.raises(rota.PayloadError, match="no list"):
+        app.new("of_another_program", {"id": 1}, dedupe=KEY)
+
+
+async def test_a_merge_past_the_size_limit_is_refused_and_changes_nothing(program):
+    app, start = program
+    collect, calls = collecting(app, list[str | dict[str, None]])
+    drain = start()
+    first = ["a" * (8 * MIB), {"é: null": None}]
+    rest = "b" * (16 * MIB - len(msgspec.json.encode({"items": [*first, ""]})))
+    await collect.aenqueue(first)
+    with pytest.raises(rota.PayloadError, match=r"job 1 .* cannot be merged, .* would exceed 16 MiB"):
+        await collect.aenqueue([rest + "b"])
+    with pytest.raises(rota.PayloadError, match=r"job 3 .* cannot be merged"):
+        await app.enqueue_many([app.new(collect.name, {"items": []}), collect.new([rest]), collect.new(["c"])])
+    await collect.aenqueue([rest])
+    await drain()
+    assert len(calls) == 1 and calls[0] == [*first, rest]
