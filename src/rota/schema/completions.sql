@@ -215,13 +215,16 @@ $$;
 CREATE FUNCTION :"schema".as_done(job :"schema".open_jobs, result jsonb) RETURNS :"schema".ended_jobs
     LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    ended :"schema".ended_jobs := jsonb_populate_record(NULL:: :"schema".ended_jobs, to_jsonb(job));
+    payload jsonb := job.payload;
+    ended   :"schema".ended_jobs;
 BEGIN
+    job.payload := NULL;  -- The conversion would rebuild it.
+    ended := jsonb_populate_record(ended, to_jsonb(job));
+    ended.payload := payload;
     ended.state := 'done';
     ended.finished_at := now();
     ended.result := result;
     -- The conversion turns JSON's null into SQL's.
-    ended.payload := job.payload;
     ended.progress := job.progress;
     RETURN ended;
 END

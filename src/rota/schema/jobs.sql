@@ -660,8 +660,11 @@ BEGIN
                                         j.max_tries, j.place, j.dedupe_window_s) IS TRUE AS valid,
                        CASE WHEN j.dedupe_scope IN ('replace', 'merge', 'debounce') THEN 'queued' ELSE j.dedupe_scope END
                            AS stored_scope
+                OFFSET 0  -- job_ok prints a large payload, and would otherwise be repeated for each use of `valid`.
             ) AS checked
             WHERE j.id IS NOT NULL AND (j.dedupe_key IS NOT NULL OR NOT checked.valid)
+              -- The jobs without a key are checked again only if the insert has left one out.
+              AND (j.dedupe_key IS NOT NULL OR unkeyed < (SELECT count(*) FROM unnest(jobs) AS g WHERE g.dedupe_key IS NULL))
             ORDER BY CASE WHEN NOT checked.valid THEN j.ordinality END NULLS LAST,
                      j.dedupe_key COLLATE "C", checked.stored_scope COLLATE "C", j.ordinality
         LOOP

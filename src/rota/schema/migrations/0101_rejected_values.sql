@@ -1,5 +1,5 @@
 -- Keeps the signals and messages that do not fit the type of their wait or receive.
--- routines: 47412a100c
+-- routines: 155086b691
 
 CREATE TABLE :"schema".rejected_values (
     job_id      uuid        NOT NULL,

@@ -10,20 +10,20 @@
 -- Locks: the rows, in id order, like renew.sql and release.sql.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics.
 WITH given AS MATERIALIZED (
-    SELECT g.id, g.epoch, coalesce(g.outcome, 'done') AS outcome, g.error, g.result, g.progress AS moved, g.how,
+    SELECT g.id, g.epoch, coalesce(g.outcome, 'done') AS outcome, g.error, g.number, g.progress AS moved, g.how,
            g.error_class, g.cause, g.traceback, g.result_notes, g.moved_step, g.failed_step, g.undo_jobs
-    FROM unnest($ids::uuid[], $epochs::bigint[], $outcomes::text[], $errors::text[], $results::jsonb[],
+    FROM unnest($ids::uuid[], $epochs::bigint[], $outcomes::text[], $errors::text[],
                 $progress::jsonb[], $how::text[], $error_classes::text[], $causes::text[], $tracebacks::text[],
                 $result_notes::text[], $progress_steps::integer[], $failed_steps::text[], $undo_jobs::text[])
-         AS g(id, epoch, outcome, error, result, progress, how, error_class, cause, traceback, result_notes, moved_step,
-              failed_step, undo_jobs)
+         WITH ORDINALITY AS g(id, epoch, outcome, error, progress, how, error_class, cause, traceback, result_notes,
+                              moved_step, failed_step, undo_jobs, number)
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING given
     -- BETWEEN instead of = leaves only one plan: an open_jobs_pkey lookup for each given row, in order. With =, the
     -- planner may choose a quadratic join, or one that locks in heap order and can deadlock with renew.sql.
     WHERE j.id BETWEEN given.id AND given.id AND j.lease_epoch = given.epoch AND :unindexed(j.state) = 'leased'
       AND j.leased_by = coalesce($holder::text, j.leased_by)
-    RETURNING j.*, given.outcome, given.error, given.result, given.moved, given.how, given.error_class, given.cause,
+    RETURNING j.*, given.outcome, given.error, given.number, given.moved, given.how, given.error_class, given.cause,
               given.traceback, given.result_notes, given.moved_step, given.failed_step, given.undo_jobs
 ), tried AS (
     INSERT INTO :"schema".tries
@@ -39,6 +39,8 @@ WITH given AS MATERIALIZED (
 INSERT INTO :"schema".ended_jobs AS e
     (state, finished_at, run_after, tries, last_error, progress, progress_step, result, result_notes, :carried_columns)
 SELECT outcome, coalesce($now::timestamptz, now()), run_after, tries, coalesce(error, last_error),
-       coalesce(moved, progress), coalesce(moved_step, progress_step), result, result_notes, :carried_columns
+       coalesce(moved, progress), coalesce(moved_step, progress_step),
+       -- The result bypasses the steps above, each of which would copy it.
+       ($results::jsonb[])[number], result_notes, :carried_columns
 FROM ended
 RETURNING e.id, e.state, e.batch_id

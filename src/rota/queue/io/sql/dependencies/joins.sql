@@ -7,7 +7,8 @@ SELECT d.step, d.awaited_id, d.kind, d.state, d.result, d.error, d.other_tenant,
 FROM (
     SELECT d.*, sum(100 + length(concat(d.result, d.result_notes, d.error))) OVER (ORDER BY d.step) AS total
     FROM (SELECT d.step, d.position, d.awaited_id, d.kind, d.state, d.result::text, d.error, d.other_tenant, d.result_notes
-          FROM :"schema".dependencies AS d WHERE d.job_id = $1::uuid AND d.type = 'join') AS d
+          FROM :"schema".dependencies AS d WHERE d.job_id = $1::uuid AND d.type = 'join'
+          OFFSET 0) AS d  -- Each result is printed once, although it is used twice.
 ) AS d
 WHERE d.total <= $2::bigint
 ORDER BY d.step, d.position
