@@ -64,8 +64,12 @@ def decode(data: bytes, *, errors: str = "strict") -> str:
     except UnicodeDecodeError as error:
         line = error.object[: error.start].decode(encoding, "replace").count("\n") + 1
         raise TextFileError(f"line {line} is not valid {encoding[:6].strip('-').upper()}; save it as UTF-8") from None
-    # Files that were joined with `cat` have a mark at the start of each part.
-    return re.sub(r"(?m)^\ufeff+", "", re.sub(r"\r+\n|\r", "\n", text))
+    if "\r" in text:
+        text = re.sub(r"\r+\n|\r", "\n", text)
+    if "\ufeff" in text:
+        # Files that were joined with `cat` have a mark at the start of each part.
+        text = re.sub(r"(?m)^\ufeff+", "", text)
+    return text
 
 
 def parse_toml(text: str) -> dict[str, Any]:

@@ -3,11 +3,13 @@
 The database validates jobs again (`rota.job_ok`), because they can also be enqueued in SQL.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import lru_cache
+from itertools import chain
+from operator import attrgetter
 from typing import Any, Final, TypedDict, Unpack
 
 from msgspec import Struct, json, structs
@@ -33,6 +35,9 @@ TENANT_MAX: Final = 200
 """The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""
 ANY_PAYLOAD: Final[list[Any]] = []
 """The payload of a job that is built to check its options. Even a merge key accepts it."""
+_ID_CHARS: Final = 40
+_OPTIONS_CHARS: Final = 100
+"""An estimate for the task, the keys and the other options of a job."""
 _FIELDS: Final = tuple(name.lstrip("_") for name in NewJob.__struct_fields__)
 
 
@@ -206,6 +211,13 @@ def build_job(
 def with_payload(job: NewJob, text: str) -> NewJob:
     """Returns the job with this JSON text and its notes."""
     return structs.replace(job, payload=str(text), _payload_notes=notes_of(text))
+
+
+def size_of(jobs: Sequence[NewJob]) -> int:
+    """Returns about how many characters jobs take in a statement. It makes no Python call for each job."""
+    texts = (filter(None, map(attrgetter(name), jobs)) for name in ("payload", "_payload_notes", "trace"))
+    awaited = sum(map(len, map(attrgetter("after"), jobs)))
+    return sum(map(len, chain.from_iterable(texts))) + _ID_CHARS * awaited + _OPTIONS_CHARS * len(jobs)
 
 
 def payload_of(job: NewJob | ClaimedJob) -> str:

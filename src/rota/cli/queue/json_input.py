@@ -2,17 +2,20 @@
 
 import json
 import re
+from collections.abc import Iterator
+from itertools import islice
 from typing import Any, Final
 
 import msgspec
 
 from rota.errors import PayloadError, SettingsError
-from rota.queue.admin.manual import payload_text
+from rota.queue.admin.manual import check_length, payload_text
 
 JOBS_MAX: Final = 1_000_000
 INPUT_BYTES_MAX: Final = 128 * 1024**2
 """The input is held in memory, so that all of it is validated before the transaction begins."""
 
+_NOT_BLANK: Final = re.compile(r"\S")
 _STRING_OR_NON_FINITE: Final = re.compile(r'"(?:[^"\\]|\\.)*+"?|(?P<word>-?\b(?:NaN|Infinity)\b)')
 _BARE_DATE: Final = re.compile(r"\d*[/.-]\d{1,2}[/.-]\d|\.\d{4}\b")
 """What remains of a date without quotes, after the parser has read its beginning as a number."""
@@ -27,14 +30,28 @@ def split(text: str, *, source: str) -> list[tuple[int, str]]:
     Raises:
         SettingsError: There are more than `JOBS_MAX` lines.
     """
-    lines = [(number, line) for number, line in enumerate(text.split("\n"), start=1) if line.strip()]
+    found = _lines(text)
+    lines = list(islice(found, 2))
     if len(lines) > 1:
         first_number, first_line = lines[0]
         if _is_one_document(first_line, text):
             return [(first_number, text.strip())]
+    lines += islice(found, JOBS_MAX)
     if len(lines) > JOBS_MAX:
-        raise SettingsError(f"{source} has {len(lines):,} lines, and the limit is {JOBS_MAX:,}. Split it.")
+        raise SettingsError(f"{source} has more than {JOBS_MAX:,} lines, which is the limit. Split it.")
     return lines
+
+
+def _lines(text: str) -> Iterator[tuple[int, str]]:
+    """Yields the lines that are not blank, with their numbers. A list of all lines could take gigabytes."""
+    number, end = 1, 0
+    while found := _NOT_BLANK.search(text, end):
+        start = text.rfind("\n", end, found.start()) + 1
+        number += text.count("\n", end, start)
+        end = text.find("\n", start)
+        if end < 0:
+            end = len(text)
+        yield number, text[start:end]
 
 
 def _is_one_document(first_line: str, text: str) -> bool:
@@ -62,6 +79,7 @@ def checked(text: str) -> str:
     Raises:
         PayloadError: The text is not JSON, or cannot be stored without loss.
     """
+    check_length(text)
     try:
         return payload_text(text.encode(errors="surrogateescape"), Any)
     except PayloadError:

@@ -14,10 +14,35 @@ from rota.queue.payloads.codec import DEPTH_MAX, PAYLOAD_BYTES_MAX, check_size, 
 
 NOT_ENDED: Final = "Only a failed, cancelled or expired job can be corrected. Cancel a queued or running job first."
 NOT_ORDINARY: Final = "The payload of a scheduled run, a runner's job or one of Rota's own jobs cannot be corrected."
+_SHORTER_WHEN_STORED: Final = {
+    " ": 1,
+    "\n": 1,
+    "\r": 1,
+    "\t": 1,
+    "\\/": 1,
+    "\\u": 5,
+    "e+": 5,
+    "e-": 5,
+    "E+": 5,
+    "E-": 5,
+}
+"""The most characters that whitespace, an escape and an exponent lose when they are stored."""
 
 
 class NumbersTooLarge(PayloadError):
     """The numbers of a value alone exceed its size limit, once they are written without exponents."""
+
+
+def check_length(text: str) -> None:
+    """Raises `PayloadError` for JSON that is certain to exceed the size limit. Parsing takes 25 times its size."""
+    if len(text) <= PAYLOAD_BYTES_MAX:
+        return
+    size = len(text) - sum(saved * text.count(part) for part, saved in _SHORTER_WHEN_STORED.items())
+    if size > PAYLOAD_BYTES_MAX:
+        raise PayloadError(
+            f"The payload has at least {size:,} bytes of JSON; at most {PAYLOAD_BYTES_MAX:,} are allowed. "
+            "Store the bytes elsewhere and put their address here."
+        )
 
 
 def check_kind(kind: str, *, passes: Collection[str], run_now: str = "Run now on the Schedules page") -> None:

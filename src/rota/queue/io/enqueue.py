@@ -7,7 +7,7 @@ from typing import Final
 from rota.io.postgres.database import Connection
 from rota.io.postgres.statements import Statements
 from rota.model.ids import BatchId, JobId
-from rota.queue.io.rows import many_jobs
+from rota.queue.io.rows import in_statements, many_jobs
 from rota.queue.job import Enqueued, NewJob
 
 BATCHES_MAX: Final = 100
@@ -18,9 +18,9 @@ async def enqueue_many(
     sql: Statements, jobs: Sequence[NewJob], *, conn: Connection | None, now: datetime | None
 ) -> list[Enqueued]:
     """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
-    if not jobs:
-        return []
-    rows = await sql.fetch("enqueue_many.sql", *many_jobs(jobs, now=now), conn=conn)
+    parts = in_statements(jobs)
+    assert conn is not None or len(parts) <= 1, "Several statements need a transaction."
+    rows = [row for part in parts for row in await sql.fetch("enqueue_many.sql", *many_jobs(part, now=now), conn=conn)]
     return [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
 
 

@@ -16,9 +16,11 @@ from rota.model.lease import Lease
 from rota.queue.arguments.metadata import as_revoked
 from rota.queue.failures import Failure
 from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store
-from rota.queue.new_job import values_of
+from rota.queue.new_job import size_of, values_of
 from rota.queue.payloads.noted import NotedJson, noted, notes_of, with_its_notes
 
+STATEMENT_CHARS_MAX: Final = 64 * 1024 * 1024
+"""The most text of new jobs in one statement. As jsonb, it can take eight times as much, of PostgreSQL's 1 GB."""
 STATES: Final = {state.value: state for state in State}
 _SCOPES: Final = {None: None} | {scope.value: scope for scope in Scope}
 _AFTER_TIMEOUT: Final = slice(NewJob.__struct_fields__.index("timeout_s") + 1, None)
@@ -48,6 +50,14 @@ def one_job(job: NewJob, *, now: datetime | None = None) -> tuple[Any, ...]:
         now,
         job.timeout_s,
     )
+
+
+def in_statements(jobs: Sequence[NewJob]) -> list[Sequence[NewJob]]:
+    """Splits jobs, in their order, into parts that each fit into one statement."""
+    if len(jobs) <= 1 or size_of(jobs) <= STATEMENT_CHARS_MAX:
+        return [jobs] if jobs else []
+    half = len(jobs) // 2
+    return in_statements(jobs[:half]) + in_statements(jobs[half:])
 
 
 def many_jobs(jobs: Sequence[NewJob], *, now: datetime | None = None) -> tuple[Any, ...]:

@@ -224,7 +224,7 @@ class MemorySteps:
         try:
             child = self._enqueuer.enqueue(structs.replace(write.job, parent_id=write.lease.job_id), now=at)
         except (EnqueueError, PayloadError) as error:
-            return Rejected(str(error))
+            return Rejected(str(error).removeprefix("rota: "))
         self._dependencies.add(write.lease.job_id, [child.id])
         result = None if child.created else "false"
         return structs.replace(step, state=StepState.DONE, result=result, ended_at=at, child_id=child.id)

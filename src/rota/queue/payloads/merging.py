@@ -49,7 +49,7 @@ class Rules:
 def rules_for(annotation: Any, value: Any) -> Rules:
     """Returns the rules for a payload of this type."""
     allowed = [one for one in annotations.alternatives(annotation) if one is not NoneType]
-    cls = type(value)
+    cls: Any = type(value)
     of_entries: Any = Any
     types: dict[str, Any] = {}
     for one in allowed:

@@ -320,7 +320,7 @@ class DatabaseBackend:
         return _enqueued((await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))[0])
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
-        """Adds jobs with COPY or with a single statement."""
+        """Adds jobs atomically, with COPY where that is possible."""
         if conn is None and _are_celery_tasks(jobs):
             rows = await (await self._database()).fetch(self._sql("enqueue_celery_many.sql"), *_celery_jobs(jobs))
             return list(map(_enqueued, rows))
@@ -416,12 +416,7 @@ class DatabaseBackend:
             return list(map(_enqueued, self.fetch_sync(self._sql("enqueue_celery_many.sql"), _celery_jobs(jobs))))
         if conn is None:
             return self.wait_for(lambda: self.enqueue_many(jobs, conn=None))
-        return [
-            _enqueued(row)
-            for row in adapters.fetch_on_sync(
-                conn, self._sql("enqueue_many.sql"), many_jobs(jobs), schema=self._schema()
-            )
-        ]
+        return bulk.add_on_sync(conn, jobs, schema=self._schema())
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""

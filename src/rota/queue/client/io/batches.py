@@ -6,10 +6,10 @@ from uuid import uuid4
 
 from msgspec import structs
 
-from rota.model.ids import BatchId, JobId
+from rota.model.ids import BatchId
 from rota.queue.client.io import adapters, bulk
 from rota.queue.client.io.transactions import atomic, atomic_sync
-from rota.queue.io.rows import many_jobs, one_batch
+from rota.queue.io.rows import one_batch
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
 from rota.queue.new_job import JobOptions
@@ -71,14 +71,7 @@ def add_on_sync(conn: Any, jobs: Sequence[NewJob], *, then: NewJob | None, schem
     """The synchronous version of `add_on`."""
     batch_id = BatchId(uuid4())
     with atomic_sync(conn):
-        rows = (
-            adapters.fetch_on_sync(
-                conn, queue_sql("enqueue_many.sql", schema), many_jobs(_in_batch(batch_id, jobs)), schema=schema
-            )
-            if jobs
-            else []
-        )
-        added = [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
+        added = bulk.add_on_sync(conn, _in_batch(batch_id, jobs), schema=schema)
         adapters.fetch_on_sync(conn, _begin_batch_sql(schema), _batch_args(batch_id, added, then), schema=schema)
     return EnqueuedBatch(batch_id, added)
 

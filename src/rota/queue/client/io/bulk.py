@@ -13,6 +13,7 @@ import os
 import struct
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import chain
@@ -23,11 +24,11 @@ from msgspec import Struct, structs
 
 from rota.model.ids import JobId
 from rota.model.stored_options import CHECKS, COLUMNS
-from rota.queue.client.io.adapters import fetch_on, is_asyncpg, translate_error, uses_utf8
-from rota.queue.client.io.transactions import atomic
+from rota.queue.client.io.adapters import fetch_on, fetch_on_sync, is_asyncpg, translate_error, uses_utf8
+from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.client.placeholders import numbered
 from rota.queue.conditions import Conditions
-from rota.queue.io.rows import many_jobs
+from rota.queue.io.rows import in_statements, many_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, NewJob
 
@@ -79,8 +80,22 @@ async def copy_on(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enq
     Returns:
         For each job in order, its id and whether it was created. A duplicate gets the id of the job that has its key.
     """
-    if not jobs:
-        return []
+    parts = in_statements(jobs)
+    if len(parts) <= 1:
+        return await _add_part(conn, jobs, schema=schema) if jobs else []
+    async with atomic(conn):
+        return [added for part in parts for added in await _add_part(conn, part, schema=schema)]
+
+
+def add_on_sync(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enqueued]:
+    """Like `copy_on`, on a synchronous connection."""
+    parts, text = in_statements(jobs), queue_sql("enqueue_many.sql", schema)
+    with atomic_sync(conn) if len(parts) > 1 else nullcontext():
+        rows = [row for part in parts for row in fetch_on_sync(conn, text, many_jobs(part), schema=schema)]
+    return [Enqueued(JobId(row["id"]), row["created"]) for row in rows]
+
+
+async def _add_part(conn: Any, jobs: Sequence[NewJob], *, schema: str) -> list[Enqueued]:
     plan = _plan(jobs) if len(jobs) >= COPY_JOBS_MIN and _supports_binary_copy(conn) else None
     if plan is None:
         rows = await fetch_on(conn, queue_sql("enqueue_many.sql", schema), many_jobs(jobs), schema=schema)

@@ -158,5 +158,5 @@ def _refuse_autocommit(conn: Any) -> None:
     if getattr(conn.connection.dbapi_connection, "autocommit", None) is True:
         raise EnqueueError(
             "This SQLAlchemy connection has isolation_level AUTOCOMMIT, so it cannot commit statements together. "
-            "Use a connection without it for batches, app.jobs and ctx.finish_with."
+            "Use a connection without it for batches, very large enqueues, app.jobs and ctx.finish_with."
         )

@@ -29,7 +29,7 @@ from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, Finish, NewJob
-from rota.queue.new_job import payload_of
+from rota.queue.new_job import payload_of, size_of
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson
 from rota.queue.steps import Rejected
@@ -70,6 +70,7 @@ class Host(ABC):
         emitter: The run's stream items, from its first `ctx.emit` on.
         failure_variables: The context variables with which to log the run's exception, if middleware was around it.
         follow_ups: The jobs to enqueue together with the job's success.
+        follow_ups_size: Their size. It is set only while there are any.
         last_progress: The last value of `ctx.progress`, which `ctx.finish_with` stores with the success.
         payload_text: The text of the payload, if decoding it may have taken a snapshot.
         steps: The run's steps, from its first step call on.
@@ -89,6 +90,7 @@ class Host(ABC):
         "emitter",
         "failure_variables",
         "follow_ups",
+        "follow_ups_size",
         "handler",
         "last_progress",
         "payload_text",
@@ -214,7 +216,9 @@ class Host(ABC):
         if not isinstance(self.follow_ups, list):
             # Most jobs have no follow-ups, so the list is created on first use.
             self.follow_ups = []
+            self.follow_ups_size = 0
         self.follow_ups.append(job)
+        self.follow_ups_size += size_of([job])
 
     def warn(self, job: ClaimedJob, mistake: Mistake, reason: str, step: str | None) -> None:
         """Reports a likely mistake once; see `rota.queue.arguments.mistakes`."""

@@ -27,6 +27,7 @@ from rota.queue.new_job import (
     build_job,
     inheriting,
     payload_of,
+    size_of,
     with_payload,
 )
 from rota.queue.outcomes import Yielded
@@ -62,6 +63,8 @@ PROGRESS_USAGE: Final = (
     "progress(3 / 10, '3 of 10'). Pass other values by name: progress(rows=3)."
 )
 
+FOLLOW_UPS_BYTES_MAX: Final = 128 * 1024 * 1024
+"""The limit for all follow-up jobs of a job. They fit into one statement, for which other completions wait."""
 FOLLOW_UPS_MAX: Final = 10_000
 """The most follow-up jobs of one job. They are enqueued in its completion's transaction, which should be short."""
 FACTS_BYTES_MAX: Final = 64 * 1024
@@ -170,8 +173,8 @@ class Context(StepCalls):
 
         Raises:
             PayloadError: The payload cannot be stored.
-            EnqueueError: An argument is invalid, the tenant lives in another database, or this job already has 10,000
-                follow-up jobs.
+            EnqueueError: An argument is invalid, the tenant lives in another database, or this job would have over
+                10,000 follow-up jobs, or over 128 MiB of them.
             StepError: It is called inside a step.
         """
         if self._host.steps is not None:
@@ -180,6 +183,11 @@ class Context(StepCalls):
         if len(self._host.follow_ups) >= FOLLOW_UPS_MAX:
             raise EnqueueError(
                 f"Job {self.job.id} is followed by {FOLLOW_UPS_MAX:,} jobs, which is the limit. "
+                "Use app.enqueue_many, or let a follow-up job enqueue the rest."
+            )
+        if self._host.follow_ups and self._host.follow_ups_size + size_of([job]) > FOLLOW_UPS_BYTES_MAX:
+            raise EnqueueError(
+                f"The jobs that follow job {self.job.id} would have over 128 MiB of payloads, which is the limit. "
                 "Use app.enqueue_many, or let a follow-up job enqueue the rest."
             )
         with sending(self._host.hooks.enqueue_middleware, [job], self._host.handler.registry) as current:
