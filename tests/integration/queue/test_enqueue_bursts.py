@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
 
-import asyncpg
 import msgspec
 import psycopg
 import pytest
@@ -131,7 +130,7 @@ def test_only_an_idle_worker_of_the_kind_is_notified(bursting, sent_directly, mi
 
 
 def test_an_invalid_job_is_refused_by_the_sql_function(bursting, migrated_dsn, psql):
-    with pytest.raises(asyncpg.InvalidParameterValueError, match="rota: "):
+    with pytest.raises(rota.EnqueueError, match="rota: "):
         bursting()._database_backend.enqueue_sync(NewJob("k" * 201, "{}"), conn=None)
     assert psql(migrated_dsn, JOBS) == "0"
 
