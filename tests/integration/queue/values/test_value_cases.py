@@ -1,0 +1,337 @@
+"""Everyday values that are easy to change on their way. test_value_property.py draws combinations of them."""
+
+import dataclasses
+from contextlib import suppress
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from typing import TYPE_CHECKING, Annotated, ReadOnly, TypedDict
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pydantic
+import pytest
+
+import rota
+from rota.testing import in_memory
+from tests.integration import loaded
+from tests.integration.queue.values.comparison import differences
+
+if TYPE_CHECKING:
+    from fractions import Fraction
+
+type ById[T] = dict[int, T]
+type Json = int | str | list[Json] | dict[str, Json] | None
+
+IN_BERLIN = datetime(2026, 3, 28, 12, tzinfo=ZoneInfo("Europe/Berlin"))
+
+
+class Response(TypedDict):
+    id: int
+
+
+class Frozen(TypedDict):
+    at: ReadOnly[date]
+
+
+@dataclasses.dataclass
+class Order:
+    id: int
+
+
+class Price(pydantic.BaseModel):
+    cents: Annotated[int, pydantic.AfterValidator(lambda euros: euros * 100)]
+
+
+class Login(pydantic.BaseModel):
+    password: pydantic.SecretStr
+
+
+class Pet(pydantic.BaseModel):
+    name: str
+
+
+class Dog(Pet):
+    breed: str
+
+
+class Home(pydantic.BaseModel):
+    pet: Pet
+
+
+class Offer(pydantic.BaseModel):
+    until: pydantic.FutureDatetime
+
+
+@pytest.fixture
+def app():
+    return rota.App(settings=rota.Settings())
+
+
+def assert_same(sent, got):
+    assert not list(differences(sent, got))
+
+
+def received(app, annotation, value):
+    """Returns what a parameter with this annotation receives."""
+    seen = []
+
+    def take(value):
+        seen.append(value)
+
+    take.__annotations__ = {"value": annotation}
+    task = app.task(take)
+    with in_memory(app) as queue:
+        task.enqueue(value)
+        queue.sync.drain(reraise=True)
+    (got,) = seen
+    return got
+
+
+@pytest.mark.parametrize("value", [{101: 5}, [(1, "tea"), (2, "milk")]], ids=["int keys", "rows"])
+def test_the_result_of_a_lambda_step_is_restored(app, value):
+    seen = []
+
+    @app.task
+    def report():
+        seen.append(rota.current().step("query", lambda: value))
+        rota.current().step("next", lambda: None)
+
+    with in_memory(app, replay_steps=True) as queue:
+        report.enqueue()
+        queue.sync.drain(reraise=True)
+    assert len(seen) > 1
+    assert_same([value] * len(seen), seen)
+
+
+@pytest.mark.parametrize("value", [Decimal("19.99"), date(2026, 1, 2), UUID(int=7), {1, 2}, b"\xff"], ids=repr)
+def test_a_value_without_a_declared_type_is_restored(app, value):
+    seen = []
+
+    @app.task
+    def relay(argument):
+        ctx = rota.current()
+        step = ctx.step("step", lambda: value)
+        seen[:] = [argument, ctx.metadata["value"], step, ctx.wait("signal"), ctx.receive("message", "topic")]
+        return value
+
+    with in_memory(app, replay_steps=True) as queue:
+        job = relay.using(metadata={"value": value}).enqueue(value)
+        app.sync.signal(job, "signal", value)
+        app.sync.send(job, "topic", value)
+        queue.sync.drain(reraise=True)
+        assert_same([value] * 6, [*seen, app.sync.result(job, timeout_s=0)])
+
+
+def test_a_typed_dict_keeps_the_keys_that_it_does_not_name(app):
+    assert_same({"status": "paid", "id": 1}, received(app, Response, {"status": "paid", "id": 1}))
+
+
+def test_a_dict_with_unknown_keys_is_refused_for_a_dataclass(app):
+    with pytest.raises(rota.PayloadError, match="status"):
+        received(app, Order, {"id": 1, "status": "paid"})
+
+
+def even(number):
+    if number % 2:
+        raise ValueError("It is odd.")
+    return number
+
+
+@pytest.mark.parametrize(
+    ("annotation", "valid", "invalid"),
+    [
+        (pydantic.PositiveInt, 1, -1),
+        (Annotated[int, pydantic.Field(le=10)], 10, 11),
+        (Annotated[str, pydantic.StringConstraints(max_length=2)], "ab", "abc"),
+        (Annotated[int, pydantic.AfterValidator(even)], 2, 3),
+    ],
+    ids=["PositiveInt", "Field", "StringConstraints", "AfterValidator"],
+)
+def test_the_constraints_of_a_parameter_are_validated(app, annotation, valid, invalid):
+    assert received(app, annotation, valid) == valid
+    with pytest.raises(rota.PayloadError, match="value"):
+        received(rota.App(settings=rota.Settings()), annotation, invalid)
+
+
+def test_a_parameter_gets_the_default_of_its_pydantic_field(app):
+    @app.task
+    def crawl(depth: int = pydantic.Field(default=3)):
+        return repr(depth)
+
+    with in_memory(app) as queue:
+        job = crawl.enqueue()
+        queue.sync.drain(reraise=True)
+        assert app.sync.result(job, timeout_s=0) == "3"
+
+
+def test_a_task_with_a_fastapi_dependency_is_refused(app):
+    from fastapi import Depends
+
+    dependency = Depends(lambda: False)
+
+    def purge(is_admin: bool = dependency):
+        pass
+
+    with pytest.raises(rota.SettingsError, match="is_admin"):
+        app.task(purge)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (frozendict[str, datetime], frozendict(start=IN_BERLIN)),
+        (frozendict[str, Price], frozendict(tea=Price(cents=3))),
+        (ById[datetime], {1: IN_BERLIN}),
+        (ById[Price], {1: Price(cents=3)}),
+    ],
+    ids=["zone in frozendict", "validator in frozendict", "zone in alias", "validator in alias"],
+)
+def test_a_frozendict_and_a_generic_alias_keep_what_a_dict_keeps(app, annotation, value):
+    assert_same(value, received(app, annotation, value))
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [(Json, {"b": [1, {"c": None}], "a": "x"}), (Frozen, {"at": date(2026, 1, 2)})],
+    ids=["recursive alias", "ReadOnly"],
+)
+def test_a_parameter_may_have_a_recursive_or_read_only_type(app, annotation, value):
+    assert_same(value, received(app, annotation, value))
+
+
+def test_a_type_that_is_imported_only_for_type_checking_counts_as_no_annotation(app):
+    @app.task
+    def halve(number: Fraction) -> Fraction:
+        return rota.current().step("halve", half, number)
+
+    def half(number) -> Fraction:
+        return number / 2
+
+    with in_memory(app) as queue:
+        job = halve.enqueue(Decimal("3.0"))
+        queue.sync.drain(reraise=True)
+        assert_same(Decimal("1.5"), app.sync.result(job, timeout_s=0))
+
+
+def test_a_secret_in_a_result_is_never_read_as_asterisks(app):
+    @app.task
+    def log_in() -> Login:
+        return Login(password="hunter2")
+
+    with in_memory(app) as queue:
+        job = log_in.enqueue()
+        queue.sync.drain(reraise=True)
+        assert queue.job(job.id).state == "done"
+        with suppress(rota.RotaError):
+            assert app.sync.result(job, timeout_s=0).password.get_secret_value() == "hunter2"
+
+
+def test_a_subclass_in_a_field_of_a_result_keeps_its_fields(app):
+    home = Home(pet=Dog(name="Rex", breed="pug"))
+
+    @app.task
+    def adopt() -> Home:
+        return home
+
+    with in_memory(app) as queue:
+        job = adopt.enqueue()
+        queue.sync.drain(reraise=True)
+        assert_same(home, app.sync.result(job, timeout_s=0))
+
+
+def test_a_model_whose_future_datetime_has_passed_reaches_a_wait_without_a_type(app):
+    offer, seen = Offer(until=datetime.now(UTC) + timedelta(seconds=60)), []
+    # Assignment is not validated, so this is the model as it will be in two minutes.
+    offer.until -= timedelta(seconds=120)
+
+    @app.task
+    def negotiate():
+        seen.append(rota.current().wait("offer"))
+
+    with in_memory(app) as queue:
+        assert app.sync.signal(negotiate.enqueue(), "offer", offer)
+        queue.sync.drain(reraise=True)
+    assert_same([offer], seen)
+
+
+BASES = """
+    import dataclasses
+
+    @dataclasses.dataclass
+    class Payment:
+        cents: int
+
+    class PaymentError(Exception):
+        pass
+"""
+PROVIDER = """
+    import dataclasses
+    from bases import Payment, PaymentError
+
+    @dataclasses.dataclass
+    class Declined(Payment):
+        pass
+
+    class CardExpired(PaymentError):
+        pass
+
+    def decline():
+        return Declined(5)
+
+    def expire():
+        raise CardExpired("expired")
+"""
+SHOP = """
+    from bases import Payment, PaymentError
+    {at_top}
+
+    def subclass() -> Payment:
+        {in_step}
+        return provider.decline()
+
+    def exception() -> Payment:
+        {in_step}
+        return provider.expire()
+
+    @app.task(max_tries=1)
+    def pay():
+        ctx = rota.current()
+        try:
+            outcome = ctx.step("charge", {step}, raises=PaymentError)
+        except PaymentError as error:
+            outcome = error
+        from provider import CardExpired, Declined
+        branch = {{Declined: "Declined", CardExpired: "CardExpired"}}.get(type(outcome), "other")
+        with open("branches", "a") as file:
+            print(branch, file=file)
+        ctx.wait("replay")
+"""
+LAZY_CLASSES = pytest.mark.parametrize(("step", "name"), [("subclass", "Declined"), ("exception", "CardExpired")])
+
+
+def replay_in_a_new_worker(site, **parts):
+    """Returns the job's final state, and the branch that each run took after the step."""
+    site.write(BASES, name="bases.py", header="")
+    site.write(PROVIDER, name="provider.py", header="")
+    site.write(SHOP.format(**parts))
+    job = site.run("print(pay.enqueue().id)")
+    assert site.rota("worker", "shop:app", "--burst", **loaded.FRESH).status == 0
+    assert site.rota("jobs", "signal", job, "replay").status == 0
+    site.rota("worker", "shop:app", "--burst", **loaded.FRESH)
+    ((state, _),) = site.outcomes()
+    return state, (site.folder / "branches").read_text().split()
+
+
+@LAZY_CLASSES
+def test_a_new_worker_finds_a_class_behind_a_lazy_import(site, step, name):
+    outcome = replay_in_a_new_worker(site, step=step, at_top="lazy import provider", in_step="")
+    assert outcome == ("done", [name, name])
+
+
+@LAZY_CLASSES
+def test_a_job_fails_instead_of_replaying_the_base_of_a_class_that_cannot_be_found(site, step, name):
+    """Nothing has imported the module when the step is replayed, and stored data must not import it."""
+    outcome = replay_in_a_new_worker(site, step=step, at_top="", in_step="import provider")
+    assert outcome == ("failed", [name])
+    ((error,),) = site.sql("SELECT last_error FROM rota.jobs")
+    assert name in error
