@@ -91,7 +91,6 @@ lazy from rota.queue.new_job import NO_TENANT
 lazy from rota.queue.outcomes import Again, Cancelled, Fail, GiveBack, Retry, Snooze, Yield
 lazy from rota.queue.pass_run import PassRun
 lazy from rota.queue.pause import Pause
-lazy from rota.queue.payloads.lost_types import PayloadWarning
 lazy from rota.queue.retry import Exponential, Fixed
 lazy from rota.queue.schedules import Schedule
 lazy from rota.queue.status import JobStatus, StepStatus
@@ -174,7 +173,6 @@ __all__ = [
     "PassRun",
     "Pause",
     "PayloadError",
-    "PayloadWarning",
     "PendingJob",
     "PoolTimeout",
     "ProgramFailed",

@@ -35,8 +35,10 @@ from rota.queue.new_job import (
     build_job,
     checked_follow_up,
 )
-from rota.queue.payloads.codec import CustomPayload, check_text, decoder
-from rota.queue.payloads.round_trip import PayloadType
+from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.noted import CustomPayload, decoder
+from rota.queue.payloads.payload_type import PayloadType
+from rota.queue.payloads.plans import forget_unresolved, plan_of
 from rota.queue.retry import Fixed
 from rota.reflection.introspection import program_stacklevel
 from rota.settings import LIMIT_TABLES, Settings
@@ -477,7 +479,7 @@ class Declarations(TaskDecorators, HookDecorators):
 def _payload_type(function: Callable[..., Any], kind: str, given: Any) -> PayloadType | None:
     try:
         declared = payload_type_of(function, kind=kind, given=given)
-        return declared if isinstance(declared, PayloadType) else PayloadType(declared, kind=kind)
+        return declared if isinstance(declared, PayloadType) else PayloadType(declared)
     except SettingsError, TypeError, ValueError, NameError:
         # The worker reports this when it starts. A process that only enqueues need not fail.
         return None
@@ -522,9 +524,9 @@ def _check_options(kind: str, options: Mapping[str, Any]) -> None:
         # Its annotations may refer to classes that are defined further down.
         return
     try:
-        decoder(_given_type(options))
-    except NameError:
-        # The type refers to a class that is defined further down.
-        return
+        plan = plan_of(_given_type(options))
+        # The type may refer to a class that is defined further down.
+        if not forget_unresolved(plan):
+            decoder(plan)
     except TypeError as error:
         raise SettingsError(f"Task {kind!r} has a payload type that cannot be read from JSON: {error}.") from None

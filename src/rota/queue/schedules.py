@@ -221,7 +221,7 @@ def define(
         raise EnqueueError(str(error)) from None
     if "schedule" in metadata_of(job.trace):
         raise EnqueueError(f"The schedule {name!r} has the metadata key 'schedule', which Rota sets. Rename it.")
-    metadata = metadata_json(job.trace) or "{}"
+    metadata = metadata_json(job.trace, with_notes=True) or "{}"
     for what, text, most in (("payload", job.payload, PAYLOAD_BYTES_MAX), ("metadata", metadata, METADATA_BYTES_MAX)):
         if len(text.encode()) > most:
             raise PayloadError(f"The {what} of the schedule {name!r} is over {most // 1024} KiB. Pass an ID instead.")

@@ -1,7 +1,7 @@
 """Encodes and restores an exception that a step names in `raises`. It is stored as the result of a failed step.
 
-Stored data only chooses among the imported subclasses of `raises`. Their constructors are not called, because the
-arguments of that call are unknown.
+Stored data only chooses among the subclasses of `raises` that the program imports. Their constructors are not called,
+because the arguments of that call are unknown.
 """
 
 import sys
@@ -18,9 +18,9 @@ from msgspec import Raw, Struct
 
 from rota.errors import LeaseLost, PayloadError, StepError
 from rota.queue.outcomes import HandlerOutcome
+from rota.queue.payloads.classes import descendants, import_if_lazy
 from rota.queue.payloads.codec import check_size, cut_text, encode
 from rota.queue.payloads.scalars import are_equal
-from rota.queue.payloads.subclasses import descendants
 from rota.queue.steps import RESULT_BYTES_MAX, RESULTS_BYTES_MAX
 from rota.steps.final_errors import DROPPED
 from rota.steps.http_responses import StoredResponse, restore_response, store_response
@@ -50,10 +50,6 @@ class _Stored(Struct, omit_defaults=True):
     responses: dict[str, StoredResponse] = {}
     requests: dict[str, str] = {}
     dropped: list[str] = []
-
-
-class _StandIn:
-    """Marks a class that replaces a subclass which this process has not imported."""
 
 
 def checked_raises(name: str, raises: Any) -> Raises:
@@ -137,7 +133,7 @@ def restore_raised(name: str, text: str, raises: Raises) -> Exception | None:
     """Returns a stored exception, or None if `raises` does not cover it. Raises `StepError` if its class refuses."""
     stored = msgspec.json.decode(text, type=_Stored)
     try:
-        if (cls := _find_class(stored.classes, raises)) is None:
+        if (cls := _find_class(name, stored.classes, raises)) is None:
             return None
         declared = {key: _STANDARD.get(one, Any) for key, one in stored.types.items()} | _declared_types(cls)
         args: Any = tuple(msgspec.convert(arg, declared.get(str(index), Any)) for index, arg in enumerate(stored.args))
@@ -173,21 +169,29 @@ def _name(cls: type) -> tuple[str, str]:
     return "__main__" if cls.__module__.startswith("__") else cls.__module__, cls.__qualname__
 
 
-def _find_class(names: list[tuple[str, str]], raises: Raises) -> type[Exception] | None:
-    subclasses = [cls for base in raises for cls in descendants(base) if not issubclass(cls, _StandIn)]
+def _find_class(step: str, names: list[tuple[str, str]], raises: Raises) -> type[Exception] | None:
+    """Returns the first of the named classes, or None if `raises` covers none of them.
+
+    Raises:
+        StepError: This process has only a base class, for which the task may take another branch.
+    """
+    module, qualname = names[0]
+    import_if_lazy(module)
+    subclasses = [cls for base in raises for cls in descendants(base)]
     # The last of a name counts, because a function creates its local classes anew in each call.
     known: dict[tuple[str, str], Any] = {_name(cls): cls for cls in (*subclasses, *raises)}
     if names[0] in known:
         return typing.cast(type[Exception], known[names[0]])
-    if not (bases := [known[name] for name in names if name in known]):
-        # A deployment may have moved the classes to another module.
-        if not any(cls.__qualname__ == qualname for cls in raises for _, qualname in names):
-            return None
-        moved = {cls.__qualname__: cls for cls in known.values()}
-        new_names = [_name(moved[qualname]) if qualname in moved else (module, qualname) for module, qualname in names]
-        return _find_class(new_names, raises)
-    module, qualname = names[0]
-    return type(qualname.rpartition(".")[2], (*bases, _StandIn), {"__module__": module, "__qualname__": qualname})
+    if not any(cls.__qualname__ == stored for cls in raises for _, stored in names):
+        return None
+    # A deployment may have moved the class to another module, which leaves the old one without it.
+    moved = [cls for cls in known.values() if cls.__qualname__ == qualname]
+    if len(moved) == 1 and (moved[0] in raises or not known.keys() & names):
+        return typing.cast(type[Exception], moved[0])
+    raise StepError(
+        f"Step {step!r} has raised {module}.{qualname}, which this process has not imported. Import it where the task "
+        "is declared, and retry the job. If it is created at run time, catch it in the step's function instead."
+    )
 
 
 def _allocate(cls: type[Exception]) -> Exception:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence, Set
 from typing import Any, Final
 
 from rota.interfaces.sessions import OpResult, any_marked_local, marked
-from rota.queue.payloads.differences import parts
+from rota.queue.payloads.codec import parts
 
 _ALL: Final = "*"
 
@@ -25,7 +25,7 @@ def local_paths(value: Any, got: Any) -> list[str]:
     if arrived and arrived <= local:
         return [_ALL]
     # The items of a set have other paths in another process.
-    sets = tuple(f"{path}[" for root in (value, got) for path, part, _ in parts(root, "$") if isinstance(part, Set))
+    sets = tuple(f"{path}[" for root in (value, got) for path, part in parts(root) if isinstance(part, Set))
     return sorted(path for path in arrived & local if not path.startswith(sets))
 
 
@@ -38,4 +38,4 @@ def mark_local(got: Any, note: Sequence[str]) -> None:
 
 
 def _results_in(value: Any) -> Iterator[tuple[str, OpResult]]:
-    return ((path, part) for path, part, _ in parts(value, "$") if isinstance(part, OpResult))
+    return ((path, part) for path, part in parts(value) if isinstance(part, OpResult))

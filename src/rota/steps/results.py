@@ -5,7 +5,6 @@ import inspect
 import types
 import typing
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import suppress
 from typing import Any, Final
 
 from msgspec import Struct
@@ -15,12 +14,11 @@ from rota.formats.text import visible
 from rota.interfaces import commands
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads import annotations, received
-from rota.queue.payloads.adapters import Adapter, Takes
-from rota.queue.payloads.codec import MASKED, decoder, encode
-from rota.queue.payloads.lost_types import lost_result_type
-from rota.queue.payloads.noted import NotedJson
-from rota.queue.payloads.round_trip import UNTYPED, PayloadType, describe
-from rota.queue.payloads.subclasses import with_subclasses
+from rota.queue.payloads.codec import encode
+from rota.queue.payloads.decoders import msgspec_accepts
+from rota.queue.payloads.noted import NotedJson, decoder
+from rota.queue.payloads.plans import ANY, IMPLEMENTATIONS, Plan, plan_of
+from rota.queue.payloads.writer import STEP_RESULT, write
 from rota.queue.steps import RESULT_BYTES_MAX
 from rota.reflection.introspection import annotations_of
 from rota.slots.messages import Receipt
@@ -34,17 +32,18 @@ REASON_CHARS_MAX: Final = 1000
 """The longest stored reason for rejecting a value, which may quote that value."""
 
 _ANY: Final = decoder(Any)
-_write: Final = functools.partial(encode, bytes_max=RESULT_BYTES_MAX, as_text=True)
-_PROTOCOLS: Final = {commands.Receipt: Receipt}
-"""For the result of `ctx.run`, whose receipt is declared only as a protocol."""
+_encode: Final = functools.partial(encode, bytes_max=RESULT_BYTES_MAX, as_text=True)
+
+# The receipt in the result of `ctx.run` is declared only as a protocol.
+IMPLEMENTATIONS[commands.Receipt] = Receipt
 
 
 class Signature(Struct, frozen=True):
-    """Whether a step's function is a coroutine function, and the decoder and the type of its result."""
+    """Whether a step's function is a coroutine function, and the decoder and the plan of its result."""
 
     is_async: bool
     decode: Decode
-    type: PayloadType
+    plan: Plan
 
 
 _signatures: dict[Any, Signature] = {}
@@ -95,18 +94,22 @@ def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature
     if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
         raise StepError(f"The function of step {name!r} is a generator: return one result instead of using `yield`.")
     result_type = _return_type(name, inner) if given is None else given
-    return Signature(inspect.iscoroutinefunction(inner), *_codec_of(name, result_type))
+    return Signature(inspect.iscoroutinefunction(inner), *_codec_of(name, result_type, trusts=True))
 
 
 def result_decoder(function: Callable[..., Any]) -> Decode:
-    """Returns the decoder for what a task returns, or for JSON values if its annotation cannot be used.
+    """Returns the decoder for what a task returns.
 
-    A type that only pydantic can read also gives JSON values, unless it is a field of a pydantic model.
+    An annotation that msgspec does not support, such as a discriminated union, counts as none. JSON values that the
+    task has returned for it stay JSON values.
     """
     try:
-        return _new_codec(_return_type("", _innermost(function)), takes="none")[0]
+        result_type = _return_type("", _innermost(function))
+        if all(map(msgspec_accepts, annotations.members(result_type))):
+            return _cached_codec(result_type, True)[0]
     except Exception:
         return _ANY
+    return _ANY
 
 
 def _return_type(name: str, function: Any) -> Any:
@@ -117,8 +120,8 @@ def _return_type(name: str, function: Any) -> Any:
         resolved = Any if declared is Any else annotations.resolve(declared, function=function)
     except Exception as error:
         raise StepError(
-            f"The return type of the function of step {name!r} cannot be resolved at run time ({error}). "
-            "Define or import it at the top of the module, or pass type=… to the step."
+            f"The return type of the function of step {name!r} cannot be evaluated ({error}). "
+            "Correct it, or pass type=… to the step."
         ) from None
     if typing.get_origin(resolved) in (Awaitable, Coroutine):
         resolved = (typing.get_args(resolved) or (Any,))[-1]
@@ -149,18 +152,22 @@ def _with_self(annotation: Any, owner: type) -> Any:
     return (typing.Union if origin is types.UnionType else origin)[replaced]
 
 
-def decoder_of(name: str, result_type: Any) -> Decode:
-    """Returns the decoder for a type, or for plain JSON values if it is None. Raises `StepError` for a bad type."""
-    return _codec_of(name, result_type)[0]
+def decoder_of(name: str, result_type: Any, *, trusts: bool = False) -> Decode:
+    """Returns the decoder for a type, or for any value if it is None. `trusts` is the option of a `Plan`.
+
+    Raises:
+        StepError: The type cannot be read from JSON.
+    """
+    return _codec_of(name, result_type, trusts=trusts)[0]
 
 
-def _codec_of(name: str, result_type: Any) -> tuple[Decode, PayloadType]:
+def _codec_of(name: str, result_type: Any, *, trusts: bool) -> tuple[Decode, Plan]:
     if result_type is None or result_type is Any:
-        return _ANY, UNTYPED
+        return _ANY, ANY
     try:
         if isinstance(result_type, str) or not (callable(result_type) or hasattr(result_type, "__or__")):
             raise TypeError("it is not a type")
-        return _cached_codec(result_type)
+        return _cached_codec(result_type, trusts)
     except (TypeError, NameError) as error:
         raise StepError(
             f"The type {inspect.formatannotation(result_type)} of step {name!r} cannot be read from JSON: {error}. "
@@ -168,43 +175,20 @@ def _codec_of(name: str, result_type: Any) -> tuple[Decode, PayloadType]:
         ) from None
 
 
-def _new_codec(result_type: Any, *, takes: Takes = "all") -> tuple[Decode, PayloadType]:
-    adapter = Adapter(result_type, takes=takes)
-    decode = with_subclasses(decoder(result_type, catches_all=True, protocols=_PROTOCOLS, adapter=adapter), result_type)
-    return decode, PayloadType(result_type, decode, adapter)
+@annotations.cached
+def _cached_codec(result_type: Any, trusts: bool) -> tuple[Decode, Plan]:
+    plan = plan_of(result_type, trusts)
+    return decoder(plan, catches_all=True, finds_subclasses=True), plan
 
 
-_cached_codec: Final = annotations.cached(_new_codec)
-
-
-def encode_result(
-    name: str, value: Any, result_type: PayloadType, on_lost_type: Callable[[str], None] | None = None
-) -> tuple[str, str | None]:
-    """Returns the JSON text of a step's result with its notes, and a warning if decoding it gives another value.
-
-    The step has had its effect, and the handler may never read the result. `on_lost_type` gets the warning about a
-    value that only lacks an annotation.
-
-    Raises:
-        StepError: The result cannot be stored.
-    """
+def encode_result(name: str, value: Any, plan: Plan) -> str:
+    """Returns the JSON text of a step's result with its notes. Raises `StepError` if it cannot be stored."""
     if value is None:
-        return "null", None
-    what = f"result of step {name!r}"
-    decoded: dict[str, Any] = {}
+        return "null"
     try:
-        text, difference = result_type.try_encode(value, _write, what=what, finished=True, decoded=decoded)
+        return write(value, plan, STEP_RESULT, what=f"result of step {name!r}", encode=_encode)
     except PayloadError as error:
         raise StepError(str(error)) from None
-    if difference is None or difference.minor:
-        if on_lost_type is not None and decoded.get(text, value) is not value:
-            with suppress(Exception):  # This reads the value's attributes, and a warning must not fail the step.
-                if lost := lost_result_type(value, decoded[text], result_type.annotation):
-                    on_lost_type(lost)
-        return text, None
-    if difference.reason == MASKED and "*****" in text:
-        raise StepError(describe(what, difference))
-    return text, describe(what, difference)
 
 
 def misfit(text: str | None, decode: Decode) -> str | None:

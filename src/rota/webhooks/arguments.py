@@ -15,8 +15,8 @@ from rota.formats import exact_json
 from rota.queue.arguments.validation import is_number
 from rota.queue.new_job import TENANT_MAX
 from rota.queue.payloads.codec import check_size, check_text, encode
-from rota.queue.payloads.round_trip import encode_output
 from rota.queue.payloads.scalars import to_builtin
+from rota.queue.payloads.writer import encode_output
 from rota.settings import shortened
 from rota.settings.checks import stripped
 from rota.webhooks.records import DeliveryState

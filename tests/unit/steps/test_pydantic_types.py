@@ -172,7 +172,7 @@ async def test_a_value_passes_through_arguments_signals_messages_and_results(cas
 )
 def test_a_result_that_would_change_is_refused(annotation, value, reason):
     with pytest.raises(rota.StepError, match=reason):
-        encode_result("make", value, signature_of("make", print, annotation).type)
+        encode_result("make", value, signature_of("make", print, annotation).plan)
 
 
 def test_a_type_that_needs_no_adapter_is_read_without_one():

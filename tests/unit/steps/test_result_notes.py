@@ -105,8 +105,8 @@ async def test_declaring_the_type_repairs_a_stored_result():
 def stored_and_read(value, annotation):
     """Returns the notes of a result, and the result as the task receives it."""
     signature = signature_of("work", int, annotation)
-    text, warning = encode_result("work", value, signature.type)
-    notes = notes_on(value, text, signature, changed=warning is not None)
+    text = encode_result("work", value, signature.plan)
+    notes = notes_on(value, text, signature)
     return notes and json.loads(notes), with_notes("work", signature.decode(text), str(text), notes or "{}")
 
 
@@ -143,7 +143,7 @@ def test_the_note_of_a_subclass_names_its_latest_class():
 
 
 def test_a_result_that_cannot_be_read_back_gets_no_notes():
-    assert notes_on("text", '"text"', signature_of("work", int, int), changed=True) is None
+    assert notes_on("text", '"text"', signature_of("work", int, int)) is None
 
 
 def test_bytes_without_a_type_work_as_base64_text():

@@ -79,7 +79,7 @@ async def fetch(id) -> "Order":
 )
 def test_the_type_of_a_result_is_what_the_function_declares(function, result_type, is_async):
     signature = signature_of("a", function, None)
-    assert (signature.type.annotation, signature.is_async) == (result_type, is_async)
+    assert (signature.plan.source, signature.is_async) == (result_type, is_async)
 
 
 @pytest.mark.parametrize("function", [returning(int), Order(1)])

@@ -15,9 +15,9 @@ from uuid import UUID
 import msgspec
 import pydantic
 import pytest
+from rota.queue.payloads.changes import warn_once
 
 import rota
-from rota.queue.payloads.changes import warn_once
 from rota.testing import in_memory
 
 NOON = datetime(2030, 1, 2, 12, tzinfo=UTC)

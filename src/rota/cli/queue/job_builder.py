@@ -1,6 +1,7 @@
 """Turns the JSON values and the options of `rota jobs add` into validated jobs."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -14,7 +15,7 @@ from rota.queue.admin.manual import check_kind
 from rota.queue.arguments.option_fields import JOB_FIELDS, as_options, given_fields
 from rota.queue.job import NewJob
 from rota.queue.new_job import ANY_PAYLOAD, build_job
-from rota.queue.payloads.codec import decoder
+from rota.queue.payloads.payload_type import check_entered
 from rota.settings import shortened
 lazy from rota.worker.handlers.task_arguments import split_fields
 
@@ -115,7 +116,7 @@ class JobBuilder:
             raise EnqueueError(f"{error}.") from None
 
     def _decoder_of(self, kind: str) -> Callable[[str], Any]:
-        """Checks the name of a task, and returns the decoder of its payloads."""
+        """Checks the name of a task, and returns the function that checks its payloads."""
         if kind in self._decoders:
             return self._decoders[kind]
         if kind.lstrip().startswith("{"):
@@ -129,5 +130,5 @@ class JobBuilder:
                 f"{self._program} has no task {shortened(kind)!r}.{hint} For another program's task, add --no-app."
             )
         payload_type = handlers[kind].kind.payload_type if kind in handlers else Any
-        self._decoders[kind] = decoder(payload_type, catches_all=True)
+        self._decoders[kind] = partial(check_entered, payload_type)
         return self._decoders[kind]

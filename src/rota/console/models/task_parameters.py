@@ -7,7 +7,8 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from rota.queue.payloads import annotations
-from rota.queue.payloads.codec import SEALED, needs_adapter
+from rota.queue.payloads.codec import SEALED
+from rota.queue.payloads.decoders import msgspec_accepts
 from rota.reflection.introspection import signature_of
 
 _VARIADIC: Final[dict[int, str]] = {
@@ -41,7 +42,7 @@ def of_class(payload_type: Any) -> list[TaskParameter] | None:
     if hasattr(payload_type, "model_fields"):
         return of_signature(signature_of(payload_type))
     # Rota decodes unions of classes that msgspec refuses to inspect.
-    if len(annotations.members(payload_type)) > 1 or needs_adapter(payload_type):
+    if len(annotations.members(payload_type)) > 1 or not msgspec_accepts(payload_type):
         return None
     if not (fields := getattr(msgspec.inspect.type_info(payload_type), "fields", ())):
         return None

@@ -10,7 +10,9 @@ from rota.formats import exact_json
 from rota.queue.admin.actions import BUILT_IN_PREFIX, is_built_in, is_periodic
 from rota.queue.job import JobRow
 from rota.queue.limits import FLEET_LIMIT_MAX, Limits, Override
-from rota.queue.payloads.codec import DEPTH_MAX, PAYLOAD_BYTES_MAX, check_size, decoder, encode
+from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_size, encode
+from rota.queue.payloads.extent import DEPTH_MAX
+from rota.queue.payloads.payload_type import check_entered
 
 NOT_ENDED: Final = "Only a failed, cancelled or expired job can be corrected. Cancel a queued or running job first."
 NOT_ORDINARY: Final = "The payload of a scheduled run, a runner's job or one of Rota's own jobs cannot be corrected."
@@ -85,7 +87,7 @@ def payload_text(data: bytes, payload_type: Any, *, numbers_bytes_max: int = PAY
         raise PayloadError(f"The payload is nested over {DEPTH_MAX} levels deep.") from None
     except ValueError as error:
         raise PayloadError(f"The payload cannot be read: {error}.") from None
-    decoder(payload_type, catches_all=True)(text)
+    check_entered(payload_type, text)
     return text
 
 

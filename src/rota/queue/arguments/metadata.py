@@ -2,6 +2,7 @@
 
 The metadata is a JSON object on a second line of the column `trace`. That column already carries context from the
 enqueuer through retries, batches and failure handlers, and a W3C trace context never contains a line break.
+If the metadata needs notes, they are in its key `$notes`, so that they go wherever it does.
 """
 
 from functools import partial
@@ -10,16 +11,20 @@ from typing import Any, Final
 import msgspec
 
 from rota.errors import EnqueueError
-from rota.queue.payloads.changes import warn_once
-from rota.queue.payloads.codec import encode
-from rota.queue.payloads.round_trip import UNTYPED, describe
+from rota.queue.payloads.codec import check_size, encode
+from rota.queue.payloads.note import Note
+from rota.queue.payloads.noted import decoder, note_of, noted
+from rota.queue.payloads.plans import ANY
+from rota.queue.payloads.writer import SIGNAL, write
 
 METADATA_BYTES_MAX: Final = 8 * 1024
 """The most JSON in one job's metadata. It is meant for IDs and headers, and is read with every claim."""
 REVOKED: Final = "celery_revoked"
 """The key that makes the next run of a Celery task announce its revocation, instead of calling the task."""
+_NOTES: Final = "$notes"
+_decode: Final = decoder(Any)
 _read: Final = msgspec.json.Decoder(dict[str, Any]).decode
-_write: Final = partial(encode, bytes_max=METADATA_BYTES_MAX, as_text=True)
+_encode: Final = partial(encode, bytes_max=METADATA_BYTES_MAX, as_text=True)
 
 
 def trace_context_of(trace: str | None) -> str | None:
@@ -28,17 +33,36 @@ def trace_context_of(trace: str | None) -> str | None:
 
 
 def metadata_of(trace: str | None) -> dict[str, Any]:
-    """Returns the metadata in a job's `trace`. It is empty if SQL has stored something else there."""
+    """Returns the metadata in a job's `trace` as JSON values."""
+    stored = _stored(trace)
+    stored.pop(_NOTES, None)
+    return stored
+
+
+def sent_metadata(trace: str | None) -> dict[str, Any]:
+    """Returns the metadata in a job's `trace` as it was sent. Raises `PayloadError` if this process lacks a class."""
+    stored = _stored(trace)
+    if _NOTES not in stored:
+        return stored
+    note = msgspec.convert(stored.pop(_NOTES), Note)
+    return dict(_decode(noted(msgspec.json.encode(stored).decode(), note)))
+
+
+def metadata_json(trace: str | None, *, with_notes: bool = False) -> str | None:
+    """Returns the metadata in a job's `trace` as its JSON text, or None if it has none."""
+    stored = _stored(trace)
+    if _NOTES in stored and not with_notes:
+        return msgspec.json.encode(metadata_of(trace)).decode()
+    return (trace or "").partition("\n")[2] if stored else None
+
+
+def _stored(trace: str | None) -> dict[str, Any]:
+    """Returns the JSON object in a job's `trace`. It is empty if SQL has stored something else there."""
     text = (trace or "").partition("\n")[2]
     try:
         return _read(text) if text else {}
     except msgspec.DecodeError, RecursionError:
         return {}
-
-
-def metadata_json(trace: str | None) -> str | None:
-    """Returns the metadata in a job's `trace` as its JSON text, or None if it has none."""
-    return (trace or "").partition("\n")[2] if metadata_of(trace) else None
 
 
 def with_metadata(trace: str | None, metadata: object) -> str | None:
@@ -53,15 +77,18 @@ def with_metadata(trace: str | None, metadata: object) -> str | None:
     context = trace_context_of(trace)
     if not metadata:
         return context
-    text, difference = UNTYPED.try_encode(metadata, _write, what="metadata")
-    if difference is not None:
-        warn_once(describe("metadata", difference))
+    if _NOTES in metadata:
+        raise EnqueueError(f"The metadata has the key {_NOTES!r}, which Rota sets. Rename it.")
+    text = write(dict(metadata), ANY, SIGNAL, what="metadata", encode=_encode)
+    if (note := note_of(text)).is_new:
+        text = f'{text[:-1]},"{_NOTES}":{msgspec.json.encode(note).decode()}}}'
+        check_size(text, what="metadata with the notes on its types", bytes_max=METADATA_BYTES_MAX, as_text=True)
     return f"{context or ''}\n{text}"
 
 
 def as_revoked(trace: str | None) -> str:
     """Returns a job's `trace` with `REVOKED` in its metadata."""
-    return f"{trace_context_of(trace) or ''}\n{msgspec.json.encode(metadata_of(trace) | {REVOKED: True}).decode()}"
+    return f"{trace_context_of(trace) or ''}\n{msgspec.json.encode(_stored(trace) | {REVOKED: True}).decode()}"
 
 
 def with_trace_context(trace: str | None, context: str) -> str:

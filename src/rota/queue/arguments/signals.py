@@ -6,7 +6,8 @@ from typing import Any, Final
 from rota.errors import JobNotFound, PayloadError, SignalRefused
 from rota.queue.job import Dedupe, Scope
 from rota.queue.payloads.codec import check_text, encode
-from rota.queue.payloads.round_trip import encode_sent
+from rota.queue.payloads.plans import ANY
+from rota.queue.payloads.writer import SIGNAL, write
 from rota.queue.steps import NAME_LENGTH_MAX, RESULT_BYTES_MAX
 
 UNREAD_MAX: Final = 10_000
@@ -14,8 +15,7 @@ UNREAD_MAX: Final = 10_000
 UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 """The most JSON in either. A job's steps cannot hold more."""
 
-# As input, because a wait may decode the value into the same pydantic model.
-_write: Final = partial(encode, bytes_max=RESULT_BYTES_MAX, stored_max=RESULT_BYTES_MAX, as_input=True, as_text=True)
+_encode: Final = partial(encode, bytes_max=RESULT_BYTES_MAX, stored_max=RESULT_BYTES_MAX, as_text=True)
 
 
 def encode_signal(name: Any, value: Any) -> str:
@@ -33,7 +33,7 @@ def encode_message(name: Any, value: Any, key: Any) -> str:
 def _encoded(what: str, name: Any, value: Any) -> str:
     _check_name(f"{what} name", name)
     try:
-        return encode_sent(value, _write, what=f"value of {what} {name!r}")
+        return write(value, ANY, SIGNAL, what=f"value of {what} {name!r}", encode=_encode)
     except PayloadError as error:
         raise SignalRefused(str(error)) from None
 

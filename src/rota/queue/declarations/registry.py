@@ -10,11 +10,12 @@ from typing import Any, Final, NamedTuple
 from rota.errors import EnqueueError
 from rota.queue.job import NewJob
 from rota.queue.new_job import KindRules
-from rota.queue.payloads.noted import json_values
-from rota.queue.payloads.round_trip import PayloadType
+from rota.queue.payloads.noted import decoder, standard_values
+from rota.queue.payloads.payload_type import PayloadType
 
 _REGISTRATIONS: Final = "__rota_registrations__"
 """The attribute through which a child process or another app finds the registries of a function."""
+_UNTYPED: Final = decoder(Any)
 
 
 class Registry:
@@ -96,8 +97,9 @@ class Registry:
         return self.rules_of(kind).payload_type()
 
     def decode_result(self, kind: str, text: str) -> Any:
-        """Decodes a stored result: for a task as its return type, and otherwise as JSON values."""
-        return self.result_decoders.get(kind, json_values)(text)
+        """Decodes a stored result: for a task as its return type, and for another program's without its classes."""
+        untyped = _UNTYPED if kind in self._rules else standard_values
+        return self.result_decoders.get(kind, untyped)(text)
 
 
 class _Registration(NamedTuple):

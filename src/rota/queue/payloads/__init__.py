@@ -1,1 +1,1 @@
-"""Converts payloads and results to and from JSON. Start with `codec`; `round_trip` checks that nothing is lost."""
+"""Converts payloads and results to and from JSON. Start with `writer` and `plans`."""

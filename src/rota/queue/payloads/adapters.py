@@ -1,88 +1,48 @@
-"""Reads and writes with pydantic the types that msgspec does not support, such as discriminated unions.
+"""Reads and writes with pydantic the types that need it, such as `PositiveInt` or a discriminated union.
 
-A type that msgspec supports never gets here, so its stored form does not depend on pydantic. pydantic is imported only
-for a value or a type that would otherwise be refused.
+pydantic is imported only for a type that refers to it, or for a class that would otherwise be refused.
 """
 
-import inspect
-import typing
+import functools
 from base64 import b64decode
-from collections.abc import Iterator
-from contextlib import suppress
-from functools import cached_property
+from collections.abc import Callable, Iterator, Mapping
 from itertools import product
-from pathlib import PurePath
-from typing import Any, Literal
+from typing import Annotated, Any
 
 import msgspec
-lazy from pydantic import TypeAdapter
+lazy from pydantic import Discriminator, TypeAdapter
 
-from rota.queue.payloads import annotations
+from rota.queue.payloads import annotations, records
+from rota.queue.payloads.plans import Plan
 from rota.reflection.introspection import signature_of
-
-Takes = Literal["all", "pydantic", "none"]
 
 
 class Adapter:
-    """A lazy `TypeAdapter`. By default, it takes only a type that refers to pydantic."""
+    """A `TypeAdapter` for which bytes are Base64. Raises `TypeError` if pydantic lacks the type or is missing."""
 
-    def __init__(self, annotation: Any, *, takes: Takes = "pydantic") -> None:
-        self._annotation = annotation
-        self._takes = takes
-
-    @cached_property
-    def applies(self) -> bool:
-        """Whether pydantic may be used for this type. It does not depend on what the process has imported."""
-        if self._takes != "pydantic":
-            return self._takes == "all"
-        return any(map(_is_from_pydantic, parts_of(self._annotation)))
-
-    @cached_property
-    def fills_gap(self) -> bool:
-        """Whether the type has a class that only pydantic can read, such as a URL."""
-        if not self.applies:
-            return False
-        if not any(map(_is_unknown_class, parts_of(self._annotation))):
-            return False
-        try:
-            self.check()
-        except TypeError, ImportError:
-            return False
-        return True
-
-    def check(self) -> None:
-        """Raises `ImportError` if pydantic is missing, and `TypeError` if it does not support the type."""
-        _ = self._of_list
-
-    @cached_property
-    def _of_list(self) -> Any:
+    def __init__(self, plan: Plan) -> None:
         # A list, because pydantic takes no configuration for a bare dataclass or TypedDict.
-        listed: Any = list.__class_getitem__(self._annotation)
+        listed: Any = list.__class_getitem__(_without_field_options(plan))
         try:
-            adapter = TypeAdapter(listed, config={"ser_json_bytes": "base64", "val_json_bytes": "base64"})
-            adapter.validate_json("[]")  # An unresolved name is reported only on first use.
+            self._of_list = TypeAdapter(listed, config={"ser_json_bytes": "base64", "val_json_bytes": "base64"})
+            self._of_list.validate_json("[]")  # An unresolved name is reported only on first use.
         except Exception as error:
             first_line = str(error).partition("\n")[0]
-            first_sentence = first_line.partition(". ")[0]
-            raise TypeError(first_sentence.rstrip(".")) from None
-        return adapter
+            raise TypeError(first_line.partition(". ")[0].rstrip(".")) from None
+        self._options = reading_by_name(type(self._of_list).validate_json)
+        self._reads_bytes_as_text = any(map(_reads_bytes_as_text, plan.reached(into_models=False)))
 
-    @cached_property
-    def _options(self) -> dict[str, bool]:
-        parameters = signature_of(self._of_list.validate_json).parameters
-        return {"by_name": True} if "by_name" in parameters else {}
-
-    @cached_property
-    def _reads_bytes_as_text(self) -> bool:
-        configured = (part for part in parts_of(self._annotation) if hasattr(part, "__pydantic_config__"))
-        return any("val_json_bytes" not in cls.__pydantic_config__ and bytes in parts_of(cls) for cls in configured)
-
-    def read(self, text: str) -> Any:
+    def read(self, text: str | bytes) -> Any:
         """Decodes JSON text. The location of a validation error starts with an extra 0."""
-        (value,) = self._of_list.validate_json(f"[{text}]", **self._options)
+        listed = f"[{text}]" if isinstance(text, str) else b"[%b]" % text
+        (value,) = self._of_list.validate_json(listed, **self._options)
         if self._reads_bytes_as_text:
             return _with_bytes(value, msgspec.json.decode(text))
         return value
+
+    def check(self, value: Any) -> Any:
+        """Like `read`, for a value that is decoded already."""
+        return self._of_list.validate_python([value])[0]
 
     def dumps(self, value: Any) -> Iterator[Any]:
         """Yields the JSON values that pydantic can write for a value: by field name, and then by alias.
@@ -97,6 +57,39 @@ class Adapter:
             except Exception:
                 return
             yield dumped[0]
+
+
+adapter_of = functools.lru_cache(maxsize=1024)(Adapter)
+
+
+@functools.lru_cache(maxsize=1024)
+def reading_by_name(validate: Callable[..., Any]) -> Mapping[str, Any]:
+    """Returns the `by_name` option if pydantic supports it (2.11 and later).
+
+    A model is stored under its field names, but by default it reads only their aliases.
+    """
+    return {"by_name": True} if "by_name" in signature_of(validate).parameters else {}
+
+
+def _without_field_options(plan: Plan) -> Any:
+    """Returns an annotation with only the rules of its `Field`. pydantic warns about an alias or a default there."""
+    if annotations.is_alias(plan.source):
+        return plan.source  # Only its module can resolve the quoted names in it.
+    rules = []
+    for one in plan.metadata:
+        if not records.is_field_info(one):
+            rules.append(one)
+            continue
+        if one.discriminator is not None:
+            rules.append(Discriminator(one.discriminator) if isinstance(one.discriminator, str) else one.discriminator)
+        rules += one.metadata
+    return Annotated[plan.bare, *rules] if rules else plan.bare
+
+
+def _reads_bytes_as_text(plan: Plan) -> bool:
+    if "val_json_bytes" in getattr(plan.cls, "__pydantic_config__", ["val_json_bytes"]):
+        return False
+    return any(part.cls is bytes for part in plan.reached(into_models=False))
 
 
 def _with_bytes(got: Any, stored: Any) -> Any:
@@ -117,42 +110,3 @@ def _with_bytes(got: Any, stored: Any) -> Any:
         for name in stored.keys() & getattr(got, "__dataclass_fields__", ()):
             object.__setattr__(got, name, _with_bytes(getattr(got, name), stored[name]))
     return got
-
-
-def parts_of(annotation: Any) -> Iterator[Any]:
-    """Yields the types and the metadata in an annotation, at all levels. A model's fields are its own concern."""
-    seen: dict[int, Any] = {}
-    todo = [annotation]
-    while todo:
-        part = todo.pop()
-        if id(part) in seen:
-            continue
-        seen[id(part)] = part
-        yield part
-        todo += [typing.get_origin(part), *typing.get_args(part)]
-        with suppress(NameError, TypeError):
-            if isinstance(part, typing.NewType):
-                todo.append(part.__supertype__)
-            elif type(part).__name__ == "TypeAliasType":
-                todo.append(part.__value__)
-            elif isinstance(part, type) and annotations.has_fields(part) and not hasattr(part, "model_validate_json"):
-                todo += typing.get_type_hints(part, include_extras=True).values()
-
-
-def instructs_pydantic(cls: type) -> bool:
-    """Returns whether a class has a schema, a configuration, or methods with pydantic's decorators."""
-    return _is_from_pydantic(cls) or any(map(_is_from_pydantic, vars(cls).values()))
-
-
-def _is_from_pydantic(part: Any) -> bool:
-    cls = part if isinstance(part, type) else type(part)
-    marks = ("__get_pydantic_core_schema__", "__pydantic_config__")
-    return cls.__module__.startswith("pydantic") or any(hasattr(cls, mark) for mark in marks)
-
-
-def _is_unknown_class(part: Any) -> bool:
-    if not isinstance(part, type) or part.__module__ in ("typing", "types") or part is object:
-        return False
-    if annotations.has_fields(part) or inspect.isabstract(part) or issubclass(part, PurePath):
-        return False
-    return isinstance(msgspec.inspect.type_info(part), msgspec.inspect.CustomType)

@@ -1,4 +1,4 @@
-"""Inspects type annotations: the types that one allows, and the types that it declares for fields and items."""
+"""Resolves and unwraps type annotations. A name that only a type checker imports stays a `ForwardRef`."""
 
 import contextlib
 import dataclasses
@@ -6,32 +6,32 @@ import functools
 import inspect
 import types
 import typing
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Annotated, Any, Final, Literal
+from annotationlib import Format
+from collections.abc import Callable, Mapping, Sequence
+from typing import Annotated, Any, Final, ForwardRef, Literal, TypeVar
 
 import msgspec
 
-_WRAPPERS: Final = (Annotated, Final, typing.Required, typing.NotRequired)
+_QUALIFIERS: Final = (Final, typing.Required, typing.NotRequired, typing.ReadOnly)
 
 
-def cached[T](function: Callable[[Any], T]) -> Callable[[Any], T]:
+def cached[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Caches a function of an annotation, unless that has metadata which cannot be hashed."""
-    remembered = functools.lru_cache(maxsize=4096)(function)
+    remembered: Any = functools.lru_cache(maxsize=4096)(function)
 
-    def call(annotation: Any) -> T:
+    def call(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
-            return remembered(annotation)
+            result: T = remembered(*args, **kwargs)
         except TypeError:
-            return function(annotation)
+            return function(*args, **kwargs)
+        return result
 
+    vars(call)["cache_clear"] = remembered.cache_clear
     return call
 
 
 def resolve(annotation: Any, *, function: Callable[..., Any]) -> Any:
-    """Evaluates one annotation of a function. Its others may be importable only by a type checker.
-
-    A missing annotation is `Any`. Whatever the evaluation raises propagates, usually `NameError`.
-    """
+    """Evaluates one annotation of a function. A missing annotation is `Any`. It may raise any exception."""
     if annotation is inspect.Parameter.empty:
         return Any
     inner: Any = inspect.unwrap(function)
@@ -39,11 +39,10 @@ def resolve(annotation: Any, *, function: Callable[..., Any]) -> Any:
         inner = inspect.unwrap(inner.func)
     if not hasattr(inner, "__globals__"):
         inner = inspect.unwrap(type(inner).__call__)
-    closure = _closure_of(inner)
     # `get_type_hints` evaluates all annotations of an object, so it gets an object that has only this one.
     holder = types.SimpleNamespace(__annotations__={"value": annotation})
-    hints = typing.get_type_hints(holder, getattr(inner, "__globals__", {}), closure, include_extras=True)
-    return hints["value"]
+    names = getattr(inner, "__globals__", {}), _closure_of(inner)
+    return typing.get_type_hints(holder, *names, include_extras=True, format=Format.FORWARDREF)["value"]
 
 
 def _closure_of(function: Any) -> dict[str, Any]:
@@ -59,110 +58,87 @@ def _closure_of(function: Any) -> dict[str, Any]:
     return variables
 
 
+def unwrapped(annotation: Any) -> tuple[Any, tuple[Any, ...]]:
+    """Returns the type behind aliases, `NewType`, `Annotated` and qualifiers such as `ReadOnly`, and its metadata."""
+    metadata: tuple[Any, ...] = ()
+    while type(annotation) is not type:
+        origin = typing.get_origin(annotation)
+        if origin is Annotated:
+            metadata = annotation.__metadata__ + metadata
+            annotation = annotation.__origin__
+        elif origin in _QUALIFIERS:
+            annotation = typing.get_args(annotation)[0]
+        elif isinstance(annotation, typing.NewType):
+            annotation = annotation.__supertype__
+        elif is_alias(annotation):
+            annotation = _value_of_alias(annotation)
+        elif isinstance(annotation, TypeVar):
+            annotation = annotation.__bound__ or object
+        elif annotation is typing.LiteralString:
+            annotation = str
+        elif annotation is None:
+            annotation = types.NoneType
+        elif isinstance(annotation, ForwardRef | str):
+            annotation = object
+        else:
+            break
+    return Any if annotation is object else annotation, metadata
+
+
+def is_alias(annotation: Any) -> bool:
+    """Returns whether this is a `type` alias, with or without type arguments. `typing_extensions` has its own class."""
+    return type(typing.get_origin(annotation) or annotation).__name__ == "TypeAliasType"
+
+
+def _value_of_alias(annotation: Any) -> Any:
+    try:
+        return substituted(annotation.__value__, annotation)
+    except NameError:
+        return Any
+
+
+def substituted(annotation: Any, generic: Any) -> Any:
+    """Replaces the type parameters in a part of a generic class or alias by the arguments of `generic`."""
+    origin = typing.get_origin(generic)
+    parameters = getattr(origin, "__type_params__", ()) or getattr(origin, "__parameters__", ())
+    arguments = dict(zip(parameters, typing.get_args(generic), strict=False))
+    if isinstance(annotation, TypeVar):
+        return arguments.get(annotation, annotation)
+    if not arguments or typing.get_origin(annotation) is None or not getattr(annotation, "__parameters__", ()):
+        return annotation
+    return annotation[tuple(arguments.get(one, one) for one in annotation.__parameters__)]
+
+
 def alternatives(annotation: Any) -> list[Any]:
-    """Returns the members of a union, or the single type, with `Annotated`, `NewType` and aliases unwrapped."""
-    if annotation is None:
-        return [types.NoneType]
-    if annotation is object or isinstance(annotation, typing.TypeVar):
-        return [Any]
-    if type(annotation) is type:
-        return [annotation]
-    origin = typing.get_origin(annotation)
-    arguments = typing.get_args(annotation)
-    if origin in _WRAPPERS:
-        return alternatives(arguments[0])
-    if origin in (typing.Union, types.UnionType):
-        return _flat(arguments)
+    """Returns the unwrapped members of a union, or the single type. A literal stands for its class."""
+    bare, _ = unwrapped(annotation)
+    origin = typing.get_origin(bare)
+    if origin is typing.Union:
+        return [one for member in typing.get_args(bare) for one in alternatives(member)]
     if origin is Literal:
-        return [type(argument) for argument in arguments]
-    if isinstance(annotation, typing.NewType):
-        return alternatives(annotation.__supertype__)
-    if type(annotation).__name__ == "TypeAliasType":
-        return alternatives(annotation.__value__)
-    return [annotation]
+        return [type(argument) for argument in typing.get_args(bare)]
+    return [bare]
 
 
 def members(annotation: Any) -> Sequence[Any]:
     """Returns the members of a union or of an alias for one, as they are written. Any other type is its only member."""
-    if type(annotation).__name__ == "TypeAliasType":
-        return members(annotation.__value__)
-    if typing.get_origin(annotation) not in (typing.Union, types.UnionType):
+    bare, metadata = unwrapped(annotation)
+    if metadata or typing.get_origin(bare) is not typing.Union:
         return [annotation]
-    found: list[Any] = []
-    for argument in typing.get_args(annotation):
-        found += members(argument)
-    return found
+    return [one for member in typing.get_args(bare) for one in members(member)]
 
 
-def allows(annotations: Iterable[Any], value: Any) -> bool:
-    """Returns whether any of the annotations allows the value's class. Items and fields are not examined."""
-    for one in _flat(annotations):
-        cls = typing.get_origin(one) or one
-        if cls is Any or cls in type(value).__mro__:
-            return True
-    return False
-
-
-def is_untyped(annotations: Iterable[Any]) -> bool:
-    """Returns whether these annotations allow any value."""
-    return Any in _flat(annotations)
-
-
-def of_items(annotations: Iterable[Any]) -> list[Any]:
-    """Returns the annotations that these declare for the items of a list, tuple or set."""
-    found: list[Any] = []
-    for one, cls in _containers(annotations):
-        if issubclass(cls, Mapping):
-            continue
-        is_named_tuple = hasattr(cls, "_fields")
-        declared = of_fields(cls).values() if is_named_tuple else typing.get_args(one)
-        items = [argument for argument in declared if argument is not ...]
-        found += items or [Any]
-    return found or [Any]
-
-
-def of_entries(annotations: Iterable[Any]) -> tuple[list[Any], list[Any]]:
-    """Returns the annotations that these declare for the keys and for the values of a mapping."""
-    keys: list[Any] = []
-    values: list[Any] = []
-    for one, cls in _containers(annotations):
-        if not issubclass(cls, Mapping):
-            continue
-        arguments = typing.get_args(one)
-        if len(arguments) != 2:
-            arguments = (Any, Any)
-        keys.append(arguments[0])
-        values.append(arguments[1])
-    return keys or [Any], values or [Any]
-
-
-def typed_dict_in(annotations: Iterable[Any]) -> Any:
-    """Returns the TypedDict among these annotations, or None."""
-    for _, cls in _containers(annotations):
-        if hasattr(cls, "__required_keys__"):
-            return cls
-    return None
-
-
-def has_extra_items(part: Any) -> bool:
-    """Returns whether this is a TypedDict that allows further keys by `extra_items`, or inherits from one."""
-    if not hasattr(part, "__required_keys__") or getattr(part, "__closed__", None):
-        return False
-    extra = getattr(part, "__extra_items__", typing.NoExtraItems)
-    if extra is typing.NoExtraItems:
-        return any(map(has_extra_items, getattr(part, "__orig_bases__", ())))
-    return extra is not typing.Never
-
-
-@functools.lru_cache(maxsize=1024)
-def of_fields(cls: Any) -> Mapping[str, Any]:
-    """Returns the annotations of a class's fields by name. The result is empty if they cannot be resolved."""
+def declared_fields(cls: Any, *, include_extras: bool = False) -> dict[str, Any]:
+    """Returns the annotations of a class's fields by name. Those of a pydantic model lack their outer metadata."""
     if hasattr(cls, "model_fields"):
         return {name: field.annotation for name, field in cls.model_fields.items()}
     try:
-        return typing.get_type_hints(cls)
+        return typing.get_type_hints(cls, include_extras=include_extras, format=Format.FORWARDREF)
     except NameError, TypeError:
         return {}
+
+
+of_fields: Final[Callable[[Any], Mapping[str, Any]]] = functools.lru_cache(maxsize=1024)(declared_fields)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -176,40 +152,3 @@ def is_record(cls: Any) -> bool:
 def has_fields(cls: type) -> bool:
     """Returns whether this is a record, a TypedDict or a named tuple."""
     return is_record(cls) or hasattr(cls, "__required_keys__") or hasattr(cls, "_fields")
-
-
-def classes_in(annotation: Any) -> set[type]:
-    """Returns all classes that an annotation refers to, including through items and fields."""
-    found: set[type] = set()
-    seen: dict[int, Any] = {}
-    todo = [annotation]
-    while todo:
-        each = todo.pop()
-        if id(each) in seen:
-            continue
-        seen[id(each)] = each
-        for one in alternatives(each):
-            cls: Any = typing.get_origin(one) or one
-            todo += typing.get_args(one)
-            if isinstance(cls, type) and cls not in found:
-                found.add(cls)
-                if has_fields(cls):
-                    todo += of_fields(cls).values()
-    return found
-
-
-def _flat(annotations: Iterable[Any]) -> list[Any]:
-    found = []
-    for annotation in annotations:
-        found += alternatives(annotation)
-    return found
-
-
-def _containers(annotations: Iterable[Any]) -> Sequence[tuple[Any, Any]]:
-    """Returns each container type that the annotations allow, with its class: `(list[int], list)`."""
-    found = []
-    for one in _flat(annotations):
-        cls = typing.get_origin(one) or one
-        if isinstance(cls, type) and issubclass(cls, Iterable) and not issubclass(cls, str | bytes):
-            found.append((one, cls))
-    return found

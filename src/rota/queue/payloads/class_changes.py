@@ -5,7 +5,6 @@ from typing import Any
 import msgspec
 
 from rota.queue.payloads import records
-from rota.queue.payloads.codec import fields_of
 from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note
 from rota.queue.payloads.scalars import are_equal
 
@@ -30,7 +29,7 @@ def has_new_rules(today: Any, note: Note, used: Any) -> bool:
         return False
     cls = type(today)
     used = records.as_object(cls, used)
-    fields = fields_of(today)
+    fields = records.fields_of(today)
     if fields is not None:
         if not all(has_same_rule(cls, note, name) for name in note.rules if name in fields):
             return True
@@ -58,10 +57,10 @@ def keeping_generated(note: Note, today: Any, again: Any) -> Note:
     changed = {}
     # For the key of each part, its value in the two validations.
     pairs: dict[str, tuple[Any, Any]] = {}
-    fields = fields_of(today)
+    fields = records.fields_of(today)
     if fields is not None:
         cls = today.__class__
-        others = fields_of(again) or {}
+        others = records.fields_of(again) or {}
         kept = _generated_fields(cls, fields, others) | note.unset.keys()
         changed = dict.fromkeys(kept & note.rules.keys(), ANY_VALUE)
         for name, item in fields.items():

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Set
 from typing import Any
 
 from rota.queue.payloads import records
-from rota.queue.payloads.codec import fields_of
 
 
 def copied[T](value: T) -> T:
@@ -28,7 +27,7 @@ def _leaves(root: Any) -> Iterator[Any]:
         if id(part) in seen:
             continue
         seen.add(id(part))
-        fields = fields_of(part)
+        fields = records.fields_of(part)
         if fields is not None:
             todo += [*fields.values(), *records.attributes_of(part).values()]
         elif isinstance(part, Mapping):

@@ -5,8 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from rota.queue.payloads.note import DEPTH_MAX, NO_NOTE, Note, note_on_parts
-from rota.queue.payloads.scalars import ATOMS
+from rota.queue.payloads.note import NO_NOTE, Note
 
 _CACHED_KEYS_MAX: Final = 50
 _split: Final = msgspec.json.Decoder(dict[str, msgspec.Raw] | list[msgspec.Raw]).decode
@@ -24,33 +23,10 @@ def _new_note(keys: tuple[str, ...]) -> Note:
     in_jsonb = sorted(sorted(raw), key=len)
     if raw == in_jsonb:
         return NO_NOTE
-    # A key may be a subclass of str, which msgspec cannot encode in a note.
-    return Note(order=tuple(map(str.__str__, keys)))
+    return Note(order=keys)
 
 
 _cached_note: Final = functools.lru_cache(maxsize=1024)(_new_note)
-
-
-def note_on_json(value: Any, depth: int = 0) -> Note:
-    """Returns the note on a value that consists only of JSON values."""
-    items: Any
-    if isinstance(value, dict):
-        own = note_on_keys(tuple(value))
-        items = value.values()
-    elif isinstance(value, list):
-        own = NO_NOTE
-        items = value
-    else:
-        return NO_NOTE
-    if ATOMS.issuperset(map(type, items)) or depth > DEPTH_MAX:
-        return own
-    notes = []
-    for item in items:
-        if type(item) in ATOMS:
-            notes.append(NO_NOTE)
-        else:
-            notes.append(note_on_json(item, depth + 1))
-    return note_on_parts(own, value, notes)
 
 
 def text_in_order(text: str, note: Note) -> str:

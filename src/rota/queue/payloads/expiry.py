@@ -5,14 +5,14 @@ from contextlib import suppress
 from datetime import date, datetime, time
 from typing import Any
 
-from rota.queue.payloads.codec import children, fields_of
-from rota.queue.payloads.differences import parts
+from rota.queue.payloads.codec import children, parts
+from rota.queue.payloads.records import fields_of
 
 
 def has_expired(value: Any, path: str, *, since: datetime, now: datetime) -> bool:
     """Returns whether the part at the path of an error is a time that has passed since, or a record that has one."""
     # A key has the same path as its value.
-    refused = [part for at, part, _ in parts(value, "$", skip=()) if at == path]
+    refused = [part for at, part in parts(value, with_scalars=True) if at == path]
     for part in refused:
         for instant in _instants(part):
             if since < instant <= now:

@@ -14,44 +14,46 @@ lazy from pydantic_core import SchemaValidator
 lazy from pydantic_core.core_schema import ErrorType
 
 from rota.queue.payloads import received, records
-from rota.queue.payloads.codec import encode, fields_of, reading_by_name
+from rota.queue.payloads.adapters import reading_by_name
+from rota.queue.payloads.codec import encode
 from rota.queue.payloads.copies import copied
+from rota.queue.payloads.records import fields_of
 from rota.queue.payloads.scalars import are_distinct
 
 _Check = Callable[[Any], Any]
 """The handler that pydantic passes to a wrap validator. It validates a value against the inner schema."""
 
 _PARSERS: Final = ("function-before", "function-plain", "json")
+_NOT_CHECKS: Final = ("validation_alias", "serialization")
 _ANY: Final = {"type": "any"}
 _VARYING_ERRORS: Final = {"value_error", "assertion_error", "date_future", "datetime_future"}
 """The errors of pydantic that an unchanged value can begin to cause."""
 
 
-def passes_checks(model: Any) -> bool:
+def passes_checks(model: Any, *, ignores_clock: bool = False) -> bool:
     """Returns whether a model's fields satisfy their types, their constraints and its "after" validators."""
     try:
-        _checker(model.__class__).validate_python(model)
+        _checker(model.__class__, ignores_clock).validate_python(model)
     except Exception:
         return False
     return True
 
 
 @functools.lru_cache(maxsize=1024)
-def _checker(cls: Any) -> Any:
+def _checker(cls: Any, ignores_clock: bool) -> Any:
     # Only the settings that constrain strings apply, such as `str_max_length`. The others convert values.
     config: Any = {key: value for key, value in cls.model_config.items() if key.startswith(("str_m", "regex_"))}
-    return SchemaValidator(_only_checks(cls.__pydantic_core_schema__), config)
+    left_out = (*_NOT_CHECKS, "now_op") if ignores_clock else _NOT_CHECKS
+    return SchemaValidator(_only_checks(cls.__pydantic_core_schema__, left_out), config)
 
 
-def _only_checks(schema: Any) -> Any:
+def _only_checks(schema: Any, left_out: tuple[str, ...]) -> Any:
     """Returns a core schema that takes validated values, and in which no function changes them."""
     if type(schema) in (list, tuple):
-        return type(schema)(map(_only_checks, schema))
+        return type(schema)(_only_checks(part, left_out) for part in schema)
     if type(schema) is not dict:
         return schema
-    schema = {
-        key: _only_checks(part) for key, part in schema.items() if key not in ("validation_alias", "serialization")
-    }
+    schema = {key: _only_checks(part, left_out) for key, part in schema.items() if key not in left_out}
     ref = {"ref": schema["ref"]} if "ref" in schema else {}
     match schema.get("type"):
         case kind if kind in _PARSERS:
@@ -146,7 +148,7 @@ def _readable_fields(model: Any) -> Set[str]:
     cls = model.__class__
     names = (fields_of(model) or {}).keys()
     try:
-        cls.model_validate_json(encode(model, as_input=True), **reading_by_name(cls))
+        cls.model_validate_json(encode(model, as_input=True), **reading_by_name(cls.model_validate_json))
     except Exception as error:
         failed = _failed_fields(error, model)
         if not failed <= names:

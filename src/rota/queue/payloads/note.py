@@ -5,6 +5,7 @@ note that could then give a wrong result has a checksum. See docs/adr/0029-store
 """
 
 import zlib
+from collections.abc import Iterable
 from typing import Any, Final
 
 import msgspec
@@ -23,7 +24,12 @@ class Note(Struct, omit_defaults=True):
         order: The keys of a mapping, if jsonb would reorder them.
         parts: The notes on its keys or indexes. The content of a pydantic `RootModel` is its part `root`.
         each: The note on every part that has none of its own.
-        type: The class of a record, or of a scalar that JSON lacks.
+        keys: A note whose parts describe the keys of a mapping.
+        type: The class of a record, or of a scalar in a record that has `rules`.
+        kind: The class of a part whose annotation is `Any` or a union; see `classes`.
+        bases: The base classes of a record whose own class was not declared.
+        argument: The limit of a deque, the factory of a defaultdict, the fields of a named tuple, or an encoding.
+        lost: Why the part was not stored; see `losses`.
         zone: The name of a datetime's time zone.
         rules: The fields of a record that can be restored without validation, each with a checksum of its rules.
         changed: The fields that another validation would change, each with the checksum of its value.
@@ -37,7 +43,8 @@ class Note(Struct, omit_defaults=True):
             also has its own, if it can be edited.
         valid_as: The checksum of the rules of an annotation that has accepted the value.
         is_final: Whether a run has used the value, so that only a change of its classes may change it.
-        is_required: Whether a reader that lacks one of the classes would get a wrong value.
+        is_required: Whether a reader that lacks one of the classes would get a wrong value. Releases before 0.8 wrote
+            it instead of `bases`.
         is_new: Whether the previous release would misread the value; see `schema/previous_release.sql`.
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
@@ -48,6 +55,11 @@ class Note(Struct, omit_defaults=True):
     parts: dict[str, Note] = field(default={}, name="p")
     each: Note | None = field(default=None, name="e")
     type: str | None = field(default=None, name="t")
+    keys: Note | None = field(default=None, name="y")
+    kind: str | None = field(default=None, name="k")
+    bases: tuple[str, ...] = field(default=(), name="b")
+    argument: int | str | None = field(default=None, name="g")
+    lost: str | None = field(default=None, name="l")
     zone: str | None = field(default=None, name="z")
     rules: dict[str, int] = field(default={}, name="r")
     changed: dict[str, int] = field(default={}, name="c")
@@ -96,21 +108,16 @@ _decode_merge: Final = msgspec.json.Decoder(tuple[Any, Note]).decode
 _canonical: Final = msgspec.json.Encoder(order="sorted").encode
 
 
-def note_on_parts(own: Note, container: Any, notes: list[Note]) -> Note:
-    """Returns the note on a JSON object or array, given that on its keys and those on its items."""
+def note_on_parts(own: Note, keys: Iterable[str], notes: list[Note]) -> Note:
+    """Returns the note on a JSON object or array, given that on itself, its keys or indexes, and its items' notes."""
     if notes.count(NO_NOTE) == len(notes):
-        return own
+        return NO_NOTE if own == NO_NOTE else own
     # The note of the middle item becomes the common one if several items, and more than half of them, have it.
     usual = notes[len(notes) // 2]
     if notes.count(usual) <= max(1, len(notes) // 2):
         usual = NO_NOTE
-    keys = map(str, range(len(notes)))
-    if isinstance(container, dict):
-        keys = map(str.__str__, container)
     parts = {key: note for key, note in zip(keys, notes, strict=True) if note != usual}
-    if usual is NO_NOTE:
-        return Note(own.order, parts)
-    return Note(own.order, parts, each=usual)
+    return msgspec.structs.replace(own, parts=parts, each=None if usual == NO_NOTE else usual)
 
 
 def checksum_of(stored: Any) -> int:

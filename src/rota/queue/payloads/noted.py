@@ -1,30 +1,50 @@
-"""`NotedJson`, the JSON text of a value together with its notes. Every decoder of `codec` applies them."""
+"""`NotedJson`, the JSON text of a value together with its notes, and `decoder`, which applies them."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, records
-from rota.queue.payloads.codec import SelfDecoding, encode
-from rota.queue.payloads.dict_order import in_order
+from rota.queue.payloads.codec import encode
+from rota.queue.payloads.decoders import decoder_of, does_not_fit, explained
 from rota.queue.payloads.note import NO_NOTE, Note, Snapshot, checksum_of, format_notes, parse_notes
-from rota.queue.payloads.note_reader import from_notes, restore
-from rota.queue.payloads.note_writer import Use, note_on
+from rota.queue.payloads.note_reader import from_notes, read_json, restore
+from rota.queue.payloads.plans import Plan, plan_of
 from rota.queue.payloads.received import Received
+from rota.queue.payloads.revalidation import Revalidation
 from rota.queue.payloads.scalars import are_equal
+from rota.queue.payloads.subclasses import with_subclasses
+from rota.queue.payloads.survey import Survey
+
+type Decode = Callable[[str], Any]
 
 
-class NotedJson(SelfDecoding):
+class CustomPayload(ABC):
+    """A payload type that is an object with a decoder of its own, instead of an annotation."""
+
+    @abstractmethod
+    def decoder(self) -> Decode:
+        """Returns a function that decodes stored JSON, or raises `PayloadError`."""
+
+    @abstractmethod
+    def runs_code(self) -> bool:
+        """Returns whether decoding may call a validator or a default factory."""
+
+
+class NotedJson(str):
     """JSON text that has notes. Only `str(text)` can be sent to the database or to another process."""
 
-    __slots__ = ()
+    __slots__ = ("note",)
+    note: Note
 
-    def decoded(self, decode: Callable[[str], Any], annotation: Any) -> Any:
+    def decoded(self, decode: Decode, plan: Plan) -> Any:
         """Returns the value, given the decoder for plain text."""
-        return restore(str(self), self.note, decode, annotation)
+        return restore(str(self), self.note, decode, plan)
 
     def part(self, key: str, text: str) -> str:
         """Returns the text of one field with its notes."""
@@ -52,10 +72,10 @@ class ReceivedJson(NotedJson):
         self.received = received or Received()
         return self
 
-    def decoded(self, decode: Callable[[str], Any], annotation: Any) -> Any:
+    def decoded(self, decode: Decode, plan: Plan) -> Any:
         """Returns the value, given the decoder for plain text."""
-        value = super().decoded(decode, annotation)
-        self.note = with_snapshot(self, value, annotation)
+        value = super().decoded(decode, plan)
+        self.note = with_snapshot(self, value, plan)
         self.received.add(self, self.note)
         return value
 
@@ -63,7 +83,7 @@ class ReceivedJson(NotedJson):
         """Returns the text of one field, whose snapshot belongs to this value. `note` is the field's newer note."""
         part_note = self.note.part(key)
         if note is not NO_NOTE:
-            part_note = msgspec.structs.replace(note, snapshot=part_note.snapshot)
+            part_note = replace(note, snapshot=part_note.snapshot)
         return self._parts.setdefault(key, ReceivedJson(text, part_note, self.received))
 
     def new_notes(self) -> str | None:
@@ -71,7 +91,7 @@ class ReceivedJson(NotedJson):
         parts = {key: part.note for key, part in self._parts.items() if part.note is not part._stored}
         if not parts and self.note is self._stored:
             return None
-        return format_notes(msgspec.structs.replace(self.note, parts=self.note.parts | parts))
+        return format_notes(replace(self.note, parts=self.note.parts | parts))
 
 
 def noted(text: str, notes: Note | str | None) -> str:
@@ -104,73 +124,107 @@ def with_its_notes(text: str | None) -> tuple[str | None, str | None]:
     return text, None
 
 
+def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool = False) -> Decode:
+    """Returns a function that decodes JSON text and applies its notes, or raises `PayloadError` with the path.
+
+    Args:
+        of_type: An annotation, its plan, or a `CustomPayload`.
+        catches_all: Whether unexpected exceptions from the type's own code also become a `PayloadError`. A worker
+            passes False: there such an exception is a failed try, and the next try may succeed.
+        finds_subclasses: Whether an object without notes becomes the subclass that has exactly its fields.
+
+    Raises:
+        TypeError: JSON cannot be decoded into this type at all.
+    """
+    if isinstance(of_type, CustomPayload):
+        return of_type.decoder()
+    plan = of_type if isinstance(of_type, Plan) else plan_of(of_type)
+    validate = decoder_of(plan)
+    guess = with_subclasses(validate, plan) if finds_subclasses else validate
+
+    def decode(text: str) -> Any:
+        try:
+            if not isinstance(text, NotedJson):
+                return guess(text)
+            names_classes = text.note.type or text.note.part(0).type
+            return text.decoded(validate if names_classes else guess, plan)
+        except Exception as error:
+            # A job that was enqueued without a payload has `{}`.
+            if plan.takes_none and text == "{}":
+                return None
+            invalid = explained(error)
+            if invalid is None and not catches_all:
+                raise
+            raise invalid or does_not_fit(f"its own code raised {type(error).__name__}") from None
+
+    return decode
+
+
+def runs_code(payload_type: Any) -> bool:
+    """Returns whether decoding an annotation or a `CustomPayload` may call a validator or a default factory."""
+    return payload_type.runs_code() if isinstance(payload_type, CustomPayload) else plan_of(payload_type).runs_code
+
+
 def json_values(text: str) -> Any:
-    """Decodes JSON text without a type, with the keys in their noted order."""
-    return in_order(msgspec.json.decode(str(text)), note_of(text))
+    """Decodes JSON text as JSON values, with the keys in their noted order."""
+    return read_json(str(text), note_of(text), standard_classes=False)
 
 
-def with_snapshot(text: str, value: Any, annotation: Any) -> Note:
+def standard_values(text: str) -> Any:
+    """Decodes a value of another program. Its standard classes are restored, and its own arrive as JSON values."""
+    return read_json(str(text), note_of(text), standard_classes=True)
+
+
+def whole_note(note: Note, survey: Survey, text: str, *, valid_as: Plan | None, is_final: bool) -> Note:
+    """Adds the attributes of a whole value to its note. `valid_as` is a type that returns the value as it is."""
+    # If the annotation runs code, text that it accepts today may fail its validation later.
+    may_expire = valid_as is not None and valid_as.runs_code
+    if may_expire or survey.has_rules:
+        rules = records.rules_checksum(valid_as.source) if valid_as and may_expire else None
+        note = replace(note, checksum=checksum_of(msgspec.json.decode(text)), valid_as=rules, is_final=is_final)
+    return replace(note, is_new=True, is_final=is_final) if survey.is_new else note
+
+
+def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
     """Returns the note with which every later run decodes `text` as `value`, until its classes change."""
     note = note_of(text)
-    if not (records.runs_code(annotation) or records.runs_code(type(value))):
+    if not (plan.runs_code or (not plan.is_any and plan_of(type(value)).runs_code)):
         return note
     try:
         received = encode(value, as_input=True)
     except PayloadError:
         # The value has a part without a JSON form, which only validation can create.
         received = str(text)
+    stored = msgspec.json.decode(received)
     source = checksum_of(msgspec.json.decode(str(text)))
-    used = checksum_of(msgspec.json.decode(received))
-    fields = _fields_checksum(annotation)
+    used = checksum_of(stored)
+    fields = _fields_checksum(plan)
     old = note.snapshot
     if old is not None and (old.source, old.fields, old.note.checksum) == (source, fields, used):
         return note
-    sent = msgspec.structs.replace(note, snapshot=None)
-    is_as_sent = sent.checksum == source == used and sent.valid_as == records.rules_checksum(annotation)
-    if is_as_sent and _describes(sent, value):
-        # Reusing the sender's note saves a walk over a large value.
-        final = msgspec.structs.replace(sent, is_final=True, merge_rules=None)
-    else:
-        final = note_on(value, received, Use.REPLAYED, again=value, valid_as=annotation)
+    survey = Survey(in_jsonb=False, as_input=True, in_full=True)
+    final = survey.note(value, plan)
+    is_exact = True
+    if survey.has_doubts or received == text:
+        walk = Revalidation(survey, is_finished=True, ignores_clock=True, is_received=True)
+        final = walk.note(final, value, stored, value, plan)
+        is_exact = not walk.inexact
+    final = whole_note(final, survey, received, valid_as=plan if is_exact else None, is_final=True)
     snapshot = Snapshot(source, fields, final)
     if used != source:
         snapshot.text = received
-        snapshot.is_partial = not _is_complete(value, received, final, annotation)
-    return msgspec.structs.replace(note, snapshot=snapshot)
+        snapshot.is_partial = survey.has_doubts and not _is_complete(value, received, final, plan)
+    return replace(note, snapshot=snapshot)
 
 
-def _describes(note: Note, value: Any) -> bool:
-    """Returns whether a note has the class and today's rules of a record, or of the records in a list."""
-    if type(value) is list:
-        # If all items share one note, the first stands for the others.
-        items = value if note.parts else value[:1]
-        return all(_describes(note.part(index), item) for index, item in enumerate(items))
-    cls = value.__class__
-    return note.type == records.name_of(cls) and note.rules.items() <= records.field_rules(cls).items()
-
-
-def _is_complete(value: Any, text: str, note: Note, annotation: Any) -> bool:
+def _is_complete(value: Any, text: str, note: Note, plan: Plan) -> bool:
     """Returns whether a value can be restored from its own text. Trying that is slow and runs its validators again."""
-    classes = filter(annotations.is_record, annotations.classes_in(annotation))
-    if note.valid_as is not None and _has_all_fields(note, {records.name_of(cls): cls for cls in classes}):
-        return True
     with suppress(PayloadError):
-        return are_equal(value, from_notes(text, note, annotation))
+        return are_equal(value, from_notes(text, note, plan))
     return False
 
 
-def _has_all_fields(note: Note, classes: dict[str, Any]) -> bool:
-    cls = classes.get(note.type or "")
-    declared = records.fields(cls) if cls else {}
-    if note.rules.keys() != declared.keys():
-        return False
-    return all(_has_all_fields(part, classes) for part in (note.each, *note.parts.values()) if part)
-
-
 @annotations.cached
-def _fields_checksum(annotation: Any) -> int:
-    names = []
-    for cls in annotations.classes_in(annotation):
-        if annotations.is_record(cls):
-            names += [f"{cls.__name__}.{field}" for field in annotations.of_fields(cls)]
+def _fields_checksum(plan: Plan) -> int:
+    names = [f"{cls.__name__}.{field}" for cls in plan.record_classes for field in annotations.of_fields(cls)]
     return checksum_of(sorted(names))

@@ -28,13 +28,20 @@ def validate_rest(cls: Any, given: Mapping[str, Any], stored: Any) -> Any:
     if getattr(cls, "__pydantic_root_model__", False) and not given:
         return cls.model_validate_json(encode(stored))
     if not records.is_pydantic(cls):
-        arguments = {name: value for name, value in given.items() if records.fields(cls)[name].is_parameter}
-        return cls(**arguments)
+        return records.call(cls, given)
     token = _given.set(given)
     try:
-        return _validator_of_rest(cls, frozenset(given)).validate_json(encode(stored))
+        return _validator_of_rest(cls, frozenset(given)).validate_json(encode(_as_input(cls, stored)))
     finally:
         _given.reset(token)
+
+
+def _as_input(cls: Any, stored: Any) -> Any:
+    """Returns the JSON of a model without computed fields, and with names in place of its serialization aliases."""
+    if not isinstance(stored, dict):
+        return stored
+    names = {records.key_of(cls, name, stored): name for name in records.fields(cls)}
+    return {names.get(key, key): item for key, item in stored.items() if key not in cls.model_computed_fields}
 
 
 @functools.lru_cache(maxsize=1024)
@@ -53,7 +60,7 @@ def _validator_of_rest(cls: Any, given: frozenset[str]) -> Any:
 
     def build(validated: Any) -> Any:
         values, extras, fields_set = validated
-        return records.construct(cls, values | (extras or {}), fields_set)
+        return records.construct(cls, values | (extras or {}), fields_set | given)
 
     def changed(schema: Any) -> Any:
         # Without its `ref`, a model that contains itself keeps the original schema for the inner ones.

@@ -14,7 +14,7 @@ import msgspec
 from rota.errors import PayloadError
 from rota.queue.outcomes import CONTEXT
 from rota.queue.payloads import records
-from rota.queue.payloads.codec import encode, fields_of
+from rota.queue.payloads.codec import encode
 from rota.queue.payloads.note import NO_NOTE, Note, checksum_of
 
 _Field = tuple[str, str, int]
@@ -119,7 +119,7 @@ def _stored_fields(record: Any, *, as_input: bool) -> dict[str, _Field]:
     except PayloadError:
         return {}
     fields = {}
-    for name in fields_of(record) or ():
+    for name in records.fields_of(record) or ():
         key = records.key_of(cls, name, stored)
         if key is not None:
             fields[name] = (records.name_of(cls), key, checksum_of(stored[key]))

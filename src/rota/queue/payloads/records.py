@@ -1,4 +1,4 @@
-"""What notes need to know about dataclasses, Structs, attrs classes and pydantic models, and how to build them."""
+"""What Rota needs to know about dataclasses, Structs, attrs classes and pydantic models, and how to build them."""
 
 import dataclasses
 import functools
@@ -6,22 +6,26 @@ import re
 import sys
 import typing
 import zlib
-from collections.abc import Mapping
+from collections import deque
+from collections.abc import Mapping, Sequence, Set
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from rota.queue.payloads import annotations
-from rota.queue.payloads.adapters import instructs_pydantic, parts_of
-from rota.queue.payloads.codec import CustomPayload
 
-_ABSENT: Final = (dataclasses.MISSING, msgspec.NODEFAULT)
-_CONSTANT_FACTORIES: Final = (None, *_ABSENT, list, dict, set, tuple, frozenset)
+ARRAYS: Final = (list, tuple, deque, Set)
+"""The classes that are stored as JSON arrays."""
+
 _CODE_IN_SCHEMA: Final = re.compile(
     r"'function-|'now_op'|'post_init'|'custom_init': True|"
     r"'default_factory': (?!<class '(list|dict|set)'>)|MockCoreSchema"
 )
 """Finds validators, hooks, varying defaults and checks against the clock in the text of a model's core schema."""
+_SERIALIZER_IN_SCHEMA: Final = re.compile(
+    r"'serialization': \{|'serialization_exclude(_if)?': (?!False|None)|'ser_json_"
+)
+"""Finds there what makes a model's JSON differ from its fields."""
 _CONSTRAINTS: Final = ("gt", "ge", "lt", "le", "multiple_of", "min_length", "max_length", "pattern")
 
 
@@ -29,55 +33,54 @@ class Field(NamedTuple):
     """What a class declares about a field.
 
     Attributes:
-        is_generated: Whether it has a default factory whose result can vary.
-        is_parameter: Whether the constructor takes it.
+        factory: Its default factory.
+        parameter: Its name in the constructor, or None if that does not take it.
     """
 
     default: Any
+    factory: Any
     is_required: bool
-    is_generated: bool
-    is_parameter: bool
+    parameter: str | None
+
+    @property
+    def is_generated(self) -> bool:
+        """Whether it has a default factory whose result can vary."""
+        return self.factory not in (None, list, dict, set, tuple, frozenset)
 
 
 @functools.lru_cache(maxsize=1024)
 def fields(cls: Any) -> Mapping[str, Field]:
     """Returns the fields of a record's class by name."""
     if is_pydantic(cls):
-        return {name: _model_field(field) for name, field in cls.model_fields.items()}
+        declared = cls.model_fields.items()
+        return {name: Field(one.default, one.default_factory, one.is_required(), name) for name, one in declared}
     if hasattr(cls, "__attrs_attrs__"):
         return {field.name: _attrs_field(field) for field in cls.__attrs_attrs__}
     if dataclasses.is_dataclass(cls):
         return {field.name: _dataclass_field(field) for field in dataclasses.fields(cls)}
-    return {field.name: _dataclass_field(field) for field in msgspec.structs.fields(cls)}
-
-
-def _model_field(field: Any) -> Field:
-    return Field(
-        default=field.default,
-        is_required=field.is_required(),
-        is_generated=field.default_factory not in _CONSTANT_FACTORIES,
-        is_parameter=True,
-    )
+    # `msgspec.structs.fields` fails for an annotation that cannot be resolved.
+    missing = [msgspec.NODEFAULT] * (len(cls.__struct_fields__) - len(cls.__struct_defaults__))
+    defaults = zip(cls.__struct_fields__, [*missing, *cls.__struct_defaults__], strict=True)
+    return {name: Field(one, getattr(one, "factory", None), one is msgspec.NODEFAULT, name) for name, one in defaults}
 
 
 def _attrs_field(field: Any) -> Field:
+    has_default = field.default is not sys.modules["attr"].NOTHING
     return Field(
-        default=field.default,
-        is_required=field.init and field.default is sys.modules["attr"].NOTHING,
-        is_generated=hasattr(field.default, "factory"),
-        is_parameter=field.init,
+        default=field.default if has_default else dataclasses.MISSING,
+        factory=getattr(field.default, "factory", None),
+        is_required=field.init and not has_default,
+        parameter=field.alias if field.init else None,
     )
 
 
 def _dataclass_field(field: Any) -> Field:
-    """Converts the field of a dataclass or a Struct. Each library marks a missing default and factory alike."""
-    is_parameter = getattr(field, "init", True)
-    has_no_default = field.default_factory in _ABSENT and field.default is field.default_factory
+    factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
     return Field(
         default=field.default,
-        is_required=is_parameter and has_no_default,
-        is_generated=field.default_factory not in _CONSTANT_FACTORIES,
-        is_parameter=is_parameter,
+        factory=factory,
+        is_required=field.init and factory is None and field.default is dataclasses.MISSING,
+        parameter=field.name if field.init else None,
     )
 
 
@@ -100,18 +103,52 @@ def has_hooks(cls: Any) -> bool:
     return bool(_validators(cls, None))
 
 
+def validated_fields(cls: Any) -> set[str]:
+    """Returns the fields for which the class itself names a validator."""
+    return {name for name in fields(cls) if _validators(cls, name) or any(map(is_validator, _metadata(cls, name)))}
+
+
 @functools.lru_cache(maxsize=1024)
-def convertible_fields(cls: Any) -> frozenset[str]:
-    """Returns the fields that code of the class, or of their own types, may change."""
-    if has_hooks(cls):
-        return frozenset(fields(cls))
-    if not is_pydantic(cls) and any(map(_is_validator, parts_of(cls))):
-        return frozenset(fields(cls))
-    names = set()
-    for name, annotation in annotations.of_fields(cls).items():
-        if _validators(cls, name) or runs_code(annotation) or any(map(_is_validator, _metadata(cls, name))):
-            names.add(name)
-    return frozenset(names)
+def has_serializers(cls: Any) -> bool:
+    """Returns whether the JSON of a record, or of one in it, may leave out or rewrite a field."""
+    if is_pydantic(cls):
+        overrides_dump = not cls.model_dump.__module__.startswith("pydantic.")
+        return overrides_dump or _SERIALIZER_IN_SCHEMA.search(_schema_text(cls)) is not None
+    # msgspec leaves out the private fields of an attrs class.
+    return any(field.name.startswith("_") for field in getattr(cls, "__attrs_attrs__", ()))
+
+
+@functools.lru_cache(maxsize=1024)
+def stored_fields(cls: Any) -> Sequence[str]:
+    """Returns the names of the fields that are not excluded from the JSON."""
+    if is_pydantic(cls):
+        return [name for name, field in cls.model_fields.items() if field.exclude is not True]
+    is_attrs = hasattr(cls, "__attrs_attrs__")
+    return [name for name in fields(cls) if not (is_attrs and name.startswith("_"))]
+
+
+def fields_of(value: Any) -> dict[str, Any] | None:
+    """Returns the fields of a dataclass, Struct, attrs or pydantic instance by name, and None for any other value."""
+    cls: Any = type(value)
+    if not annotations.is_record(cls):
+        return None
+    if is_pydantic(cls):
+        own = vars(value)
+        return {name: own[name] for name in fields(cls) if name in own} | (value.model_extra or {})
+    found = {name: getattr(value, name, msgspec.UNSET) for name in fields(cls)}
+    return {name: field for name, field in found.items() if field is not msgspec.UNSET}
+
+
+@functools.lru_cache(maxsize=1024)
+def compares_all_fields(cls: Any) -> bool:
+    """Returns whether `==` on a class compares all its data."""
+    if dataclasses.is_dataclass(cls) and not all(field.compare for field in dataclasses.fields(cls)):
+        return False
+    if not all(field.eq and field.eq_key is None for field in getattr(cls, "__attrs_attrs__", ())):
+        return False
+    # The __eq__ of a Struct has no code, and that of a dataclass has code without a file.
+    code = getattr(cls.__eq__, "__code__", None)
+    return code is None or code.co_filename.startswith("<") or cls.__eq__.__module__.startswith("pydantic.")
 
 
 def validators_set_private(cls: Any) -> bool:
@@ -139,12 +176,13 @@ def is_pydantic(cls: type) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def name_of(cls: type) -> str:
-    """Returns the name by which a note refers to a class."""
-    module = cls.__module__
-    # A child process imports the main script under another name, which also has underscores around it.
-    if module.startswith("__"):
-        module = "__main__"
-    return f"{module}:{cls.__name__}"
+    """Returns the name of a class in the `type` of a note."""
+    return f"{module_of(cls)}:{cls.__name__}"
+
+
+def module_of(cls: type) -> str:
+    """Returns the module of a class. A child process imports the main script under another name in underscores."""
+    return "__main__" if cls.__module__.startswith("__") else cls.__module__
 
 
 def bare_name(name: str) -> str:
@@ -152,28 +190,45 @@ def bare_name(name: str) -> str:
     return name.partition("[")[0].rpartition(":")[2]
 
 
-@annotations.cached
-def runs_code(annotation: Any) -> bool:
-    """Returns whether decoding this type may call a validator or a default factory, whose outcome can vary."""
-    if isinstance(annotation, CustomPayload):
-        return any(map(runs_code, annotation.annotations()))
-    try:
-        return any(map(_runs_own_code, parts_of(annotation)))
-    except NameError, TypeError:
-        return True
-
-
-def _runs_own_code(part: Any) -> bool:
-    cls: Any = part if isinstance(part, type) else type(part)
+@functools.lru_cache(maxsize=1024)
+def runs_own_code(cls: Any) -> bool:
+    """Returns whether validating a class calls code whose outcome can vary. That of a model includes its fields."""
     if is_pydantic(cls):
-        return _CODE_IN_SCHEMA.search(repr(cls.__pydantic_core_schema__)) is not None
-    if instructs_pydantic(cls) or hasattr(cls, "__pydantic_validator__"):
+        return _CODE_IN_SCHEMA.search(_schema_text(cls)) is not None
+    if instructs_pydantic(cls):
         return True
-    if cls is not part or not annotations.is_record(cls):
+    if not annotations.is_record(cls):
         return False
     if hasattr(cls, "__post_init__") or hasattr(cls, "__attrs_attrs__"):
         return True
     return any(field.is_generated for field in fields(cls).values())
+
+
+@functools.lru_cache(maxsize=64)
+def _schema_text(cls: Any) -> str:
+    if not cls.__pydantic_complete__:
+        # The SDKs of OpenAI and others defer this.
+        cls.model_rebuild(raise_errors=False)
+    return repr(cls.__pydantic_core_schema__)
+
+
+def imports_by_name(cls: Any) -> bool:
+    """Returns whether validating a class imports what its input names, as a field of type `ImportString` does."""
+    return "import_string" in repr(getattr(cls, "__pydantic_core_schema__", None))
+
+
+@functools.lru_cache(maxsize=1024)
+def instructs_pydantic(cls: type) -> bool:
+    """Returns whether a class has a schema, a configuration, or methods with pydantic's decorators."""
+    return is_from_pydantic(cls) or any(map(is_from_pydantic, vars(cls).values()))
+
+
+def is_from_pydantic(part: Any) -> bool:
+    """Returns whether a class, or the metadata of an annotation, means something only to pydantic."""
+    cls = part if isinstance(part, type) else type(part)
+    if any(base.__module__.startswith(("pydantic.", "pydantic_core", "annotated_types")) for base in cls.__mro__):
+        return True
+    return hasattr(cls, "__get_pydantic_core_schema__") or hasattr(cls, "__pydantic_config__")
 
 
 @functools.lru_cache(maxsize=1024)
@@ -202,8 +257,14 @@ def _metadata(cls: Any, field: str) -> list[Any]:
     return list(cls.model_fields[field].metadata)
 
 
-def _is_validator(metadata: Any) -> bool:
-    return hasattr(type(metadata), "__get_pydantic_core_schema__")
+def is_field_info(value: Any) -> bool:
+    """Returns whether this is pydantic's `Field`, or FastAPI's `Query` or the like."""
+    return any((cls.__module__, cls.__name__) == ("pydantic.fields", "FieldInfo") for cls in type(value).__mro__)
+
+
+def is_validator(metadata: Any) -> bool:
+    """Returns whether the metadata of an annotation is more than a constraint."""
+    return hasattr(metadata, "__get_pydantic_core_schema__") or hasattr(metadata, "func")
 
 
 def rules_checksum(*rules: Any) -> int:
@@ -234,6 +295,21 @@ def key_of(cls: type, name: str, stored: Mapping[str, Any]) -> str | None:
     return None
 
 
+def keys_of(cls: Any, name: str) -> list[str]:
+    """Returns the keys that a field may have in JSON."""
+    others = [_aliases(cls).get(name)]
+    if is_pydantic(cls):
+        others.append(cls.model_fields[name].validation_alias)
+    return [name, *(key for key in others if isinstance(key, str))]
+
+
+def usual_key(cls: Any, name: str, *, as_input: bool) -> str:
+    """Returns the key that `encode` writes for a field."""
+    if is_pydantic(cls) and (as_input or not cls.model_config.get("serialize_by_alias")):
+        return name
+    return _aliases(cls).get(name) or name
+
+
 @functools.lru_cache(maxsize=1024)
 def _aliases(cls: Any) -> Mapping[str, str]:
     if issubclass(cls, msgspec.Struct):
@@ -260,12 +336,18 @@ def assign(record: Any, name: str, value: Any) -> None:
     """Sets a field or another attribute without validation, also in a frozen record."""
     if isinstance(record, msgspec.Struct):
         msgspec.structs.force_setattr(record, name, value)
-    elif name in (getattr(record, "__pydantic_extra__", None) or ()):
-        record.model_extra[name] = value
     elif name in getattr(record, "__private_attributes__", ()):
         record.__pydantic_private__[name] = value
+    elif _is_extra(record, name):
+        record.model_extra[name] = value
+        record.model_fields_set.add(name)
     else:
         object.__setattr__(record, name, value)
+
+
+def _is_extra(record: Any, name: str) -> bool:
+    extras = getattr(record, "__pydantic_extra__", None)
+    return extras is not None and (name in extras or not (name in fields(record.__class__) or name.startswith("_")))
 
 
 def construct(cls: Any, values: Mapping[str, Any], fields_set: set[str] | None = None) -> Any:
@@ -274,13 +356,36 @@ def construct(cls: Any, values: Mapping[str, Any], fields_set: set[str] | None =
     A model's `model_post_init` and a Struct's `__post_init__` still run.
     """
     if is_pydantic(cls):
+        given = set(values) if fields_set is None else fields_set
         # The SDKs of OpenAI and others override this method with one that converts its arguments.
-        return sys.modules["pydantic"].BaseModel.model_construct.__func__(cls, fields_set, **values)
+        return sys.modules["pydantic"].BaseModel.model_construct.__func__(cls, given, **values)
     if issubclass(cls, msgspec.Struct):
         return cls(**values)
-    if not hasattr(cls, "__post_init__") and not instructs_pydantic(cls):
-        return cls(**values)
     record = object.__new__(cls)
+    for name, field in fields(cls).items():
+        if name in values:
+            assign(record, name, values[name])
+        elif field.factory is not None:
+            takes_self = getattr(field.default, "takes_self", False)  # attrs
+            assign(record, name, field.factory(record) if takes_self else field.factory())
+        elif field.default is not dataclasses.MISSING:
+            assign(record, name, field.default)
+    return record
+
+
+def call(cls: Any, values: Mapping[str, Any]) -> Any:
+    """Builds a record other than a model with its constructor, which runs its hooks. It may raise any exception."""
+    if hasattr(cls, "__attrs_attrs__"):
+        # Like msgspec, this leaves out the converters.
+        record = construct(cls, values)
+        sys.modules["attr"].validate(record)
+        getattr(record, "__attrs_post_init__", bool)()
+        return record
+    declared = fields(cls)
+    record = cls(**{key: value for name, value in values.items() if (key := declared[name].parameter)})
     for name, value in values.items():
-        assign(record, name, value)
+        field = declared[name]
+        # A hook may have derived a field that is no parameter.
+        if not field.parameter and (not has_hooks(cls) or getattr(record, name, field.default) is field.default):
+            assign(record, name, value)
     return record

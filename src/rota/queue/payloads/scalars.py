@@ -117,6 +117,16 @@ def from_json(wanted: Any, value: Any) -> Any:
     return value
 
 
+def is_known_scalar(cls: type) -> bool:
+    """Returns whether msgspec or `from_json` can read a class."""
+    if any(_is_numpy(cls, name) for name in ("integer", "floating", "bool_")):
+        return True
+    if cls.__module__.startswith("pydantic") or hasattr(cls, "__get_pydantic_core_schema__"):
+        return False
+    known = (*_COPY_AS, bytearray, memoryview, UUID, PurePath, Enum, type(None), msgspec.Raw, msgspec.UnsetType)
+    return issubclass(cls, known)
+
+
 def _convert(value: Any, base: type) -> Any:
     try:
         return msgspec.convert(value, base)
@@ -141,7 +151,7 @@ def are_equal(sent: Any, got: Any) -> bool:
         return not sent - got
     if isinstance(sent, float | Decimal) and isinstance(got, float | Decimal) and str(sent) == str(got):
         return True
-    if hasattr(sent, "tolist") and hasattr(got, "tolist"):
+    if hasattr(type(sent), "tolist") and hasattr(type(got), "tolist"):
         sent, got = sent.tolist(), got.tolist()
     try:
         return bool(sent == got)

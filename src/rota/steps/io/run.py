@@ -448,7 +448,7 @@ class StepRun:
         """Implements `ctx.join`."""
         job = self.services.job
         ids = arguments.joined_ids(name, jobs, own_id=job.id)
-        given = None if result_type is None else decoder_of(name, result_type)
+        given = None if result_type is None else decoder_of(name, result_type, trusts=True)
         write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)))
         outcomes: list[Dependency] = []
         decoder_for = cache(result_decoder)

@@ -362,12 +362,9 @@ class StepTry(Struct):
             raise value
         if self.services.was_interrupted(in_thread=in_thread):
             raise self.branches.must_stop(name)
-        result, warning = encode_result(name, value, self.signature.type, self._log_change)
-        notes = None
-        if warning is not None or type(result) is not str or self.signature.type.runs_code or has_local_results(value):
-            result, notes = str(result), notes_on(value, result, self.signature, changed=warning is not None)
-        if warning is not None:
-            self._log_change(warning)
+        result, notes = encode_result(name, value, self.signature.plan), None
+        if type(result) is not str or self.signature.plan.runs_code or has_local_results(value):
+            result, notes = str(result), notes_on(value, result, self.signature)
         self.replay.count_result(name, result)
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place

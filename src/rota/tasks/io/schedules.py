@@ -14,7 +14,8 @@ from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.new_job import RepeatableOptions, build_job, check_tenant, payload_of, with_tenant
-from rota.queue.payloads.codec import check_text, decoder
+from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.noted import decoder
 from rota.queue.schedules import (
     DeleteSchedule,
     GetSchedule,

@@ -18,7 +18,7 @@ from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, NewJob
 from rota.queue.new_job import expired_job
 from rota.queue.payloads.expiry import has_expired
-from rota.queue.payloads.noted import json_values
+from rota.queue.payloads.noted import decoder
 from rota.reflection.introspection import as_quoted
 from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
@@ -248,11 +248,11 @@ def _may_repeat_valid_call(named: Mapping[str, Any], error: PayloadError) -> boo
 
 
 def _result_of(task: Task[..., Any], text: str) -> Any:
-    """Decodes a stored result as the task's return type, or as JSON values if it is not of that type."""
+    """Decodes a stored result as the task's return type, or as it was returned if it is not of that type."""
     try:
         return task._result_decoder(text)
     except PayloadError:
-        return json_values(text)
+        return decoder(Any)(text)
 
 
 def check_takes(task: Task[..., Any], payload_class: type, *, use: str) -> None:

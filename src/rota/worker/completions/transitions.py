@@ -27,7 +27,7 @@ from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.payloads.noted import noted, with_its_notes
-from rota.queue.payloads.round_trip import encode_job_result
+from rota.queue.payloads.writer import write_result
 from rota.queue.progress import step_of
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
 from rota.steps.aftermath import Aftermath
@@ -70,7 +70,7 @@ def handler_outcome(returned: Any) -> HandlerOutcome | str | None:
     if returned is None or isinstance(returned, HandlerOutcome):
         return returned
     try:
-        return encode_job_result(returned)
+        return write_result(returned)
     except PayloadError as unstorable:
         # A retry would repeat the work and fail in the same way.
         return outcomes.Fail(str(unstorable))

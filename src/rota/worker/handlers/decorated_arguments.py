@@ -7,7 +7,7 @@ from inspect import Parameter, Signature
 from typing import Any, Final
 
 from rota.errors import PayloadError, SettingsError
-from rota.queue.payloads.noted import json_values
+from rota.queue.payloads.noted import json_values, note_of
 from rota.reflection.introspection import signature_of
 from rota.worker.handlers.task_arguments import Argument, Arguments
 
@@ -42,16 +42,16 @@ class CallShape:
 
 
 class _Converted(Argument):
-    """Takes a value of the annotated type, or any JSON value."""
+    """Takes a value of the annotated type, or any other value, which the decorator may convert or validate."""
 
     def __init__(self, annotation: Any) -> None:
-        super().__init__(annotation)
+        super().__init__(annotation, trusts=True)
         self.needs_bytes, self.decode = False, self._decode
 
     def encode(self, value: Any) -> str:
         with suppress(PayloadError):
-            return _UNTYPED.encode(value)
-        return super().encode(value)
+            return super().encode(value) if _has_class(value) else _UNTYPED.encode(value)
+        return _UNTYPED.encode(value)
 
     def _decode(self, text: str) -> Any:
         with suppress(PayloadError):
@@ -61,9 +61,17 @@ class _Converted(Argument):
     def changes(self, value: Any) -> bool:
         """Returns whether this is a JSON value that would be decoded as something else."""
         with suppress(PayloadError):
-            received = self._decode(text := _UNTYPED.encode(value))
-            return all(type(received) is not type(it) or received != it for it in (value, _UNTYPED.decode(text)))
+            received = self._decode(_UNTYPED.encode(value))
+            return not _has_class(value) and (type(received) is not type(value) or received != value)
         return False
+
+
+def _has_class(value: Any) -> bool:
+    """Returns whether a value has a part that JSON lacks."""
+    try:
+        return note_of(_UNTYPED.encode(value)).is_new
+    except PayloadError:
+        return True
 
 
 class DecoratedArguments(Arguments):

@@ -23,8 +23,7 @@ from rota.queue.declarations.kind_settings import Isolation, KindSettings
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import ClaimedJob
 from rota.queue.payloads import annotations
-from rota.queue.payloads import codec as payloads
-from rota.queue.payloads.records import runs_code
+from rota.queue.payloads.noted import decoder, runs_code
 from rota.reflection.introspection import as_quoted, signature_of
 
 PAYLOAD_TYPE = "__rota_payload__"
@@ -124,7 +123,7 @@ def make_handler(function: Callable[..., Any], *, kind: KindSettings, registry: 
         )
     payload_type = payload_type_of(function, kind=name, given=kind.payload_type)
     try:
-        decode = payloads.decoder(payload_type)
+        decode = decoder(payload_type)
     except (TypeError, NameError) as error:
         raise SettingsError(f"The payload type of task {name!r} cannot be read from JSON: {error}.") from None
     kind.check()
@@ -216,6 +215,6 @@ def _annotation(function: Callable[..., Any], parameter: inspect.Parameter, *, k
         return annotations.resolve(parameter.annotation, function=function)
     except Exception as error:
         raise SettingsError(
-            f"The payload type {as_quoted(parameter.annotation)!r} of task {kind!r} cannot be resolved at run time "
-            f"({error}). Define or import it at the top of the module, or pass payload=… to @app.job."
+            f"The payload type {as_quoted(parameter.annotation)!r} of task {kind!r} cannot be evaluated "
+            f"({error}). Correct it, or pass payload=… to @app.job."
         ) from error

@@ -10,8 +10,7 @@ import typing
 from collections.abc import Callable, Mapping, Sequence, Set
 from functools import cached_property
 from inspect import Parameter
-from pathlib import PurePath
-from typing import Any, Final
+from typing import Annotated, Any, Final
 from uuid import UUID
 
 import msgspec
@@ -20,20 +19,15 @@ from rota.errors import PayloadError, SettingsError
 from rota.queue.failures import JobFailure
 from rota.queue.job import BatchCounts
 from rota.queue.payloads import annotations, merging
-from rota.queue.payloads.codec import (
-    PAYLOAD_BYTES_MAX,
-    CustomPayload,
-    check_size,
-    decoder,
-    encode,
-    key_step,
-    short_path,
-)
+from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_size, encode, key_step, short_path
 from rota.queue.payloads.dict_order import in_order, note_on_keys
-from rota.queue.payloads.differences import find_non_json
 from rota.queue.payloads.note import Note
-from rota.queue.payloads.noted import NotedJson, noted
-from rota.queue.payloads.round_trip import PayloadType
+from rota.queue.payloads.noted import CustomPayload, NotedJson, decoder, noted
+from rota.queue.payloads.payload_type import PayloadType
+from rota.queue.payloads.plans import plan_of
+from rota.queue.payloads.records import is_field_info
+from rota.queue.payloads.writer import ARGUMENT, check_keys, write
+from rota.worker.handlers import markers
 from rota.worker.handlers.job_options import EnqueueOptions
 
 _ADDED_FIELDS: Final = frozenset({"batch", "due_at"})
@@ -46,22 +40,14 @@ split_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class Argument:
-    """Encodes, checks and decodes the values of one parameter."""
+    """Encodes, checks and decodes the values of one parameter. `trusts` is the option of a `Plan`."""
 
-    def __init__(self, annotation: Any) -> None:
+    def __init__(self, annotation: Any, *, trusts: bool = False) -> None:
         self.annotation = annotation
-        self.decode = decoder(annotation)
-        self._check = decoder(annotation, catches_all=True)
-        self._type = PayloadType(annotation)
-        self._is_untyped = annotations.is_untyped([annotation])
-        self._type.takes_base64 = not self._is_untyped
-        self._takes_str = annotations.allows([annotation], "") and not self._is_untyped
-        self.needs_bytes = annotations.allows([annotation], b"") and not annotations.allows([annotation], "")
-
-    def warn_as(self, kind: str, name: str) -> None:
-        """Makes `encode` warn of values that lose their type. A parameter without a type refuses them instead."""
-        if not self._is_untyped:
-            self._type.kind, self._type.root = kind, name
+        self.plan = plan_of(annotation, trusts)
+        self.decode = decoder(self.plan)
+        self._check = decoder(self.plan, catches_all=True)
+        self.needs_bytes = self.plan.allows(bytes) and not self.plan.allows(str)
 
     def fits(self, text: str) -> bool:
         """Returns whether JSON text can be decoded for this parameter."""
@@ -73,21 +59,9 @@ class Argument:
 
     def encode(self, value: Any) -> str:
         """Returns the JSON text of a value, or raises `PayloadError` if it would not reach the function unchanged."""
-        if type(value) in (int, str, bool, float) and (self._is_untyped or type(value) is self.annotation):
+        if type(value) in (int, str, bool, float) and type(value) is self.plan.annotation:
             return encode(value)
-        if self._takes_str and isinstance(value, PurePath | UUID):
-            # A function that takes `str | Path` can work with either.
-            value = str(value)
-        text = "null" if value is None else self._type.encode(value)
-        # `PayloadType` does not compare plain JSON values with the type. A list of records is slow to decode again.
-        if type(text) is not NotedJson or not (text.note.each and text.note.each.type):
-            self._check(text)
-        if self._is_untyped and (path := find_non_json(value)) is not None:
-            raise PayloadError(
-                f"{short_path(path)} is not a JSON value, and would arrive as another type: annotate the parameter.",
-                path=path,
-            )
-        return text
+        return write(value, self.plan, ARGUMENT, what="payload")
 
 
 class Arguments(PayloadType, CustomPayload):
@@ -111,7 +85,13 @@ class Arguments(PayloadType, CustomPayload):
         self._bind = signature.bind
         parameters = self._signature.parameters.values()
         self._positional = [p for p in parameters if p.kind in POSITIONAL]
-        self._required = [p.name for p in parameters if p.default is p.empty and p.kind not in VARIADIC]
+        self._required = [p.name for p in parameters if markers.is_required(p) and p.kind not in VARIADIC]
+        self._fields = {p.name: p.default for p in parameters if is_field_info(p.default)}
+        # A decorator such as `validate_call` applies pydantic's validators itself, and must not get their output.
+        self._trusts = _is_validated_by_decorator(function)
+        if not hasattr(function, "__wrapped__"):
+            for parameter in parameters:
+                markers.check_default(parameter, kind=kind)
         self._rest = next((p.name for p in parameters if p.kind is p.VAR_POSITIONAL), None)
         self._extra = next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), None)
         self._names = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
@@ -167,6 +147,16 @@ class Arguments(PayloadType, CustomPayload):
         order = note_on_keys(tuple(name for name in named if name not in self._names)).order if self._extra else ()
         return noted(text, Note(order, notes)) if notes or order else text
 
+    def check_text(self, text: str) -> None:
+        """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""
+        self._decode_fields(text)
+        for name, raw in split_fields(str(text)).items():
+            try:
+                if (argument := self._find(name)) is not None:
+                    check_keys(str(raw, "utf-8"), argument.plan)
+            except PayloadError as error:
+                raise self._invalid(name, error) from None
+
     def merge_rules(self, value: Any) -> merging.Rules:
         """Returns the rules by which a merge key combines these arguments with earlier ones."""
         named = value if isinstance(value, Mapping) else {}
@@ -192,9 +182,9 @@ class Arguments(PayloadType, CustomPayload):
         _ = self._arguments
         return self._decode_fields
 
-    def annotations(self) -> list[Any]:
-        """Returns the types of the parameters."""
-        return [argument.annotation for argument in self._arguments.values()]
+    def runs_code(self) -> bool:
+        """Returns whether decoding may call a validator or a default factory."""
+        return any(argument.plan.runs_code for argument in self._arguments.values())
 
     def _decode_fields(self, text: str) -> dict[str, Any]:
         try:
@@ -223,6 +213,9 @@ class Arguments(PayloadType, CustomPayload):
     def for_call(self, named: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
         """Returns the positional and the keyword arguments that pass a decoded payload to the function."""
         args, kwargs = [], dict(named)
+        for name, field in self._fields.items():
+            if name not in kwargs and not field.is_required():
+                kwargs[name] = field.get_default(call_default_factory=True)
         rest = kwargs.pop(self._rest, ()) if self._rest else ()
         for parameter in self._positional:
             if parameter.name in kwargs:
@@ -252,17 +245,10 @@ class Arguments(PayloadType, CustomPayload):
             try:
                 found |= self._of_parameter(parameter)
             except Exception as error:
-                advice = (
-                    "Define or import the type at the top level of the module, and not only for type checkers."
-                    if isinstance(error, NameError)
-                    else "Use a type that can be read from JSON."
-                )
                 raise SettingsError(
                     f"The annotation of parameter {name!r} of task {self._kind!r} cannot be used: "
-                    f"{str(error).rstrip('.')}. {advice}"
+                    f"{str(error).rstrip('.')}. Use a type that can be read from JSON."
                 ) from None
-        for name, argument in found.items():
-            argument.warn_as(self._kind, f"{name}.*" if name == self._extra else name)
         return found
 
     def _of_parameter(self, parameter: Parameter) -> dict[str, Argument]:
@@ -270,13 +256,17 @@ class Arguments(PayloadType, CustomPayload):
         if typing.get_origin(annotation) is typing.Unpack:
             # The fields of `**options: Unpack[Options]` have types of their own.
             (annotation,) = typing.get_args(annotation)
-            fields = annotations.of_fields(annotation) if parameter.kind is parameter.VAR_KEYWORD else {}
-            return {name: Argument(each) for name, each in fields.items()} or {parameter.name: Argument(annotation)}
+            fields = plan_of(annotation).fields if parameter.kind is parameter.VAR_KEYWORD else {}
+            types = {name: field.source for name, field in fields.items()} or {parameter.name: annotation}
+            return {name: Argument(each, trusts=self._trusts) for name, each in types.items()}
+        field = self._fields.get(parameter.name)
+        if field is not None and (field.metadata or field.discriminator):
+            annotation = Annotated[annotation, field]
         if parameter.kind is parameter.VAR_POSITIONAL:
-            return {parameter.name: _Rest(annotation)}
-        if parameter.default is None and annotation is not Any:
+            annotation = list.__class_getitem__(annotation)
+        elif (parameter.default if field is None else field.default) is None and annotation is not Any:
             annotation = typing.Optional[annotation]  # noqa: UP045 - not every annotation supports `|`
-        return {parameter.name: Argument(annotation)}
+        return {parameter.name: Argument(annotation, trusts=self._trusts)}
 
     @cached_property
     def _binary(self) -> list[str]:
@@ -335,9 +325,10 @@ class Arguments(PayloadType, CustomPayload):
         return PayloadError(f"Invalid argument for task {self._kind!r}: {detail}", path=path)
 
 
-class _Rest(Argument):
-    """The values of `*args`."""
-
-    def __init__(self, item: Any) -> None:
-        super().__init__(list[item])
-        self._is_untyped = annotations.is_untyped([item])
+def _is_validated_by_decorator(function: Any) -> bool:
+    """Returns whether a function is wrapped by pydantic's `validate_call`, or by a library that does the same."""
+    while hasattr(function, "__wrapped__"):
+        if hasattr(function, "raw_function") or hasattr(function, "_fastdepends_call_"):
+            return True
+        function = function.__wrapped__
+    return False

@@ -23,7 +23,8 @@ import rota
 from rota.queue.arguments.signals import encode_signal
 from rota.queue.payloads.note import Note, parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted, notes_of
-from rota.queue.payloads.round_trip import PayloadType, encode_job_result
+from rota.queue.payloads.payload_type import PayloadType
+from rota.queue.payloads.writer import write_result
 from rota.steps.result_notes import notes_on
 from rota.steps.results import decoder_of, encode_result, signature_of
 from tests.unit.queue.payloads.test_noted import Cents
@@ -68,13 +69,13 @@ def signal(annotation, value):
 
 
 def result(annotation, value):
-    return read(annotation, encode_job_result(value))
+    return read(annotation, write_result(value))
 
 
 def step(annotation, value):
     signature = signature_of("it", lambda: None, annotation)
-    text = encode_result("it", value, signature.type)[0]
-    text = noted(text, notes_on(value, text, signature, changed=False))
+    text = encode_result("it", value, signature.plan)
+    text = noted(text, notes_on(value, text, signature))
     return signature.decode(text), text
 
 
@@ -182,7 +183,7 @@ def test_a_new_hook_sees_a_field_that_was_converted_once(route, limit):
 @libraries
 def test_a_returned_record_is_not_built_again(make):
     built = []
-    encode_job_result({"orders": [make(lambda order: built.append(order.plan), plan=str)(plan="gold")]})
+    write_result({"orders": [make(lambda order: built.append(order.plan), plan=str)(plan="gold")]})
     assert built == ["gold"]
 
 

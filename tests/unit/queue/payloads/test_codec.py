@@ -15,7 +15,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rota.errors import PayloadError
-from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, TEXT_BYTES_MAX, check_text, cut_text, decoder, encode, readable
+from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, TEXT_BYTES_MAX, check_text, cut_text, encode, readable
+from rota.queue.payloads.noted import decoder
 
 NUL = "has the character U+0000, which PostgreSQL cannot store"
 SURROGATE = "has a lone surrogate (U+D800), which is not valid Unicode"

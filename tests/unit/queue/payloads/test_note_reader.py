@@ -10,10 +10,12 @@ import pytest
 from pydantic import AfterValidator, BaseModel, model_validator
 
 from rota.errors import PayloadError
-from rota.queue.payloads.codec import INVALID, decoder, encode
+from rota.queue.payloads.decoders import INVALID
 from rota.queue.payloads.note import Note
-from rota.queue.payloads.note_reader import from_notes, restore
-from rota.queue.payloads.note_writer import Use, note_on
+from rota.queue.payloads.note_reader import from_notes
+from rota.queue.payloads.noted import decoder, note_of, noted
+from rota.queue.payloads.plans import plan_of
+from rota.queue.payloads.writer import PAYLOAD, SIGNAL, write
 
 Cents = Annotated[int, AfterValidator(lambda euros: euros * 100)]
 
@@ -59,23 +61,22 @@ class Line(TypedDict):
     price: Price
 
 
-def read(value, annotation, use=Use.PAYLOAD, edited=None):
-    text = encode(value)
-    note = note_on(value, text, use, valid_as=annotation)
-    return restore(edited or text, note, decoder(annotation), annotation)
+def read(value, annotation, use=PAYLOAD, edited=None):
+    text = write(value, plan_of(annotation), use, what="value")
+    return decoder(annotation)(noted(edited or text, note_of(text)))
 
 
 @pytest.mark.parametrize(
     ("zone", "expected"), [("Europe/Berlin", "Europe/Berlin"), ("Asia/Tokyo", "UTC+01:00"), ("No/Where", "UTC+01:00")]
 )
 def test_a_time_gets_its_zone_if_that_still_has_the_stored_offset(zone, expected):
-    got = restore('"2026-01-01T12:00:00+01:00"', Note(zone=zone), decoder(datetime), datetime)
+    got = decoder(datetime)(noted('"2026-01-01T12:00:00+01:00"', Note(zone=zone)))
     assert got == datetime(2026, 1, 1, 11, tzinfo=UTC) and str(got.tzinfo) == expected
 
 
 @pytest.mark.parametrize(("annotation", "keys"), [(Any, ["2", "1"]), (dict[int, int], [2, 1])])
 def test_keys_get_their_order_also_if_they_are_converted(annotation, keys):
-    assert list(restore('{"1": 0, "2": 0}', Note(order=("2", "1")), decoder(annotation), annotation)) == keys
+    assert list(decoder(annotation)(noted('{"1": 0, "2": 0}', Note(order=("2", "1"))))) == keys
 
 
 @pytest.mark.parametrize(
@@ -113,13 +114,13 @@ def test_an_unset_field_that_was_edited_counts_as_set():
     assert read(Price(net=1), Price, edited='{"net": 100, "name": "ink"}').model_fields_set == {"net", "name"}
 
 
-@pytest.mark.parametrize("use", [Use.PAYLOAD, Use.SIGNAL])
+@pytest.mark.parametrize("use", [PAYLOAD, SIGNAL])
 def test_a_hook_that_keeps_the_fields_runs_again_on_the_right_ones(use):
     got = read(Taxed(net=1), Taxed, use)
     assert (got.net, got._tax) == (100, 10)
 
 
-@pytest.mark.parametrize("use", [Use.PAYLOAD, Use.SIGNAL])
+@pytest.mark.parametrize("use", [PAYLOAD, SIGNAL])
 def test_a_record_whose_hook_converts_its_fields_is_restored_as_it_was_sent(use):
     assert vars(read(Doubled(1), Doubled, use)) == {"value": 2, "next": 3}
 
@@ -161,12 +162,12 @@ def test_a_record_that_has_become_invalid_is_built_unless_it_was_edited():
         seat: Annotated[str, AfterValidator(lambda seat: free[free.index(seat)])]
 
     ticket, text = Ticket(seat="A1"), '{"seat": "A1"}'
-    note = note_on(ticket, text, Use.PAYLOAD, valid_as=Ticket)
+    note = note_of(write(ticket, plan_of(Ticket), PAYLOAD, what="value"))
     free.clear()
-    assert restore(text, note, decoder(Ticket), Ticket) == ticket
-    assert from_notes('{"seat": "B2"}', note, Ticket) is INVALID
+    assert decoder(Ticket)(noted(text, note)) == ticket
+    assert from_notes('{"seat": "B2"}', note, plan_of(Ticket)) is INVALID
     with pytest.raises(PayloadError, match=r"\$\.seat"):
-        restore('{"seat": "B2"}', note, decoder(Ticket), Ticket)
+        decoder(Ticket)(noted('{"seat": "B2"}', note))
 
 
 class Scaled(dict):
@@ -180,6 +181,5 @@ class Stock(BaseModel):
 
 def test_a_mapping_that_converts_its_values_on_access_keeps_the_stored_ones():
     stock = Stock(counts={"bb": 1, "a": 2})
-    text = encode(stock)
-    restored = restore(text, note_on(stock, text, Use.PAYLOAD), decoder(Stock), Stock)
+    restored = read(stock, Stock)
     assert list(restored.counts.items()) == [("bb", 1), ("a", 2)]

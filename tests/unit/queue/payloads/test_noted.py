@@ -7,10 +7,9 @@ import pytest
 from pydantic import AfterValidator, BaseModel, Field, SecretStr, create_model
 
 import rota
-from rota.queue.payloads.codec import decoder
 from rota.queue.payloads.note import NO_NOTE, Note, merged_notes, parse_notes
-from rota.queue.payloads.noted import ReceivedJson, json_values, note_of, noted, notes_of, with_its_notes
-from rota.queue.payloads.round_trip import PayloadType
+from rota.queue.payloads.noted import ReceivedJson, decoder, json_values, note_of, noted, notes_of, with_its_notes
+from rota.queue.payloads.payload_type import PayloadType
 
 Cents = Annotated[int, AfterValidator(lambda euros: euros * 100)]
 T = TypeVar("T")

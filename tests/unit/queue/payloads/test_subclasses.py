@@ -5,9 +5,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from rota.queue.payloads.changes import warn_once
-from rota.queue.payloads.codec import decoder
-from rota.queue.payloads.subclasses import descendants, rebuilt, with_subclasses
+from rota.queue.payloads.classes import descendants
+from rota.queue.payloads.noted import decoder
+from rota.queue.payloads.plans import plan_of
+from rota.queue.payloads.subclasses import rebuilt, with_subclasses
 
 
 @dataclass
@@ -36,7 +37,7 @@ class Refunded(Event):
 
 
 def read(annotation, stored):
-    return with_subclasses(decoder(annotation), annotation)(json.dumps(stored))
+    return decoder(annotation, finds_subclasses=True)(json.dumps(stored))
 
 
 @pytest.mark.parametrize(
@@ -52,15 +53,13 @@ def test_the_first_subclass_with_exactly_the_stored_fields_is_chosen(stored, exp
     assert read(Event, stored) == expected
 
 
-def test_two_fitting_subclasses_keep_the_base_class_and_warn(caplog):
-    warn_once.cache_clear()
+def test_two_fitting_subclasses_keep_the_base_class():
     assert read(Event, {"id": 1, "cents": 2}) == Event(1)
-    assert "A stored Event fits Paid and Refunded equally well" in caplog.text
 
 
 def test_a_type_without_records_keeps_its_decoder():
     decode = decoder(list[int])
-    assert with_subclasses(decode, list[int]) is decode
+    assert with_subclasses(decode, plan_of(list[int])) is decode
 
 
 @pytest.mark.parametrize(

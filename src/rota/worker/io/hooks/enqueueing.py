@@ -18,7 +18,18 @@ from rota.queue.conditions import KeyLimit
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Dedupe, Enqueued, NewJob
 from rota.queue.limits import Rate
-from rota.queue.new_job import ANY_PAYLOAD, KindRules, build_job, values_of, with_merge_rules, with_payload, with_tenant
+from rota.queue.new_job import (
+    ANY_PAYLOAD,
+    KindRules,
+    build_job,
+    payload_of,
+    values_of,
+    with_merge_rules,
+    with_payload,
+    with_tenant,
+)
+from rota.queue.payloads.edits import edited_note
+from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
@@ -132,7 +143,7 @@ def _pending(job: NewJob) -> PendingJob:
         json.loads(job.payload),
         dedupe=job.dedupe,
         delay_s=None if debounced else job.delay_s,
-        metadata=job_metadata.metadata_of(job.trace),
+        metadata=job_metadata.sent_metadata(job.trace),
         expires=values.get("expires_at") or values.get("expires_s"),
         key_limit=KeyLimit(key, concurrency=concurrency, rate=rate) if key else None,
         **{name: values[name] for name in values.keys() & _OPTIONS - {"delay_s"}},
@@ -156,8 +167,11 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     except EnqueueError as error:
         error.add_note(f"An enqueue middleware made this change to a job of task {job.kind!r}.")
         raise
-    # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
-    text = noted(job.payload if same_payload else changed.payload, job._payload_notes or changed._payload_notes)
+    text = payload_of(job)
+    if not same_payload:
+        # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
+        old, new = parse_notes(job._payload_notes), parse_notes(changed._payload_notes)
+        text = noted(changed.payload, edited_note(old, json.loads(job.payload), new, json.loads(changed.payload)))
     changed = with_payload(changed, text)
     if not same_payload or changed.dedupe != job.dedupe:
         changed = with_merge_rules(changed, registry.payload_type(changed.kind), pending.payload)

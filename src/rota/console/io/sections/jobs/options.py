@@ -15,8 +15,9 @@ from rota.queue.arguments.option_fields import FIELDS, Field, as_options
 from rota.queue.job import NewJob
 from rota.queue.new_job import ANY_PAYLOAD, build_job, with_merge_rules, with_payload
 from rota.queue.payloads.codec import readable
-from rota.queue.payloads.dict_order import note_on_json
 from rota.queue.payloads.noted import noted, notes_of
+from rota.queue.payloads.plans import ANY
+from rota.queue.payloads.survey import Survey
 
 _CAN_HOLD_BACK: Final = ("delay_s", "run_after", "after", "queue")
 _INPUT_TYPES: Final = {int: "number", datetime: "datetime-local"}
@@ -77,7 +78,7 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> 
         # The option at fault is the first without which this error goes away.
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
     value = readable(str(payload))
-    job = with_payload(built, noted(payload, notes_of(payload) or note_on_json(value)))
+    job = with_payload(built, noted(payload, notes_of(payload) or Survey(in_jsonb=True).note(value, ANY)))
     try:
         return with_merge_rules(job, rules.payload_type(), value)
     except PayloadError as error:

@@ -18,7 +18,7 @@ from rota.interfaces.workspaces import WORKSPACE_JOB_TYPE, Workspace, WorkspaceO
 from rota.io import tracing
 from rota.io.logs.records import CURRENT_JOB
 from rota.model.ids import JobId
-from rota.queue.arguments.metadata import metadata_of
+from rota.queue.arguments.metadata import sent_metadata
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
 from rota.queue.job import ClaimedJob, NewJob
@@ -32,7 +32,7 @@ from rota.queue.new_job import (
 )
 from rota.queue.outcomes import Yielded
 from rota.queue.payloads.codec import cut_text, encode
-from rota.queue.payloads.round_trip import PayloadType
+from rota.queue.payloads.payload_type import PayloadType
 from rota.queue.progress import Progress
 from rota.steps.io.command_owners import RunOwners
 from rota.steps.io.step_try import CurrentStep, step_should_stop
@@ -121,8 +121,8 @@ class Context(StepCalls):
 
     @property
     def metadata(self) -> dict[str, Any]:
-        """The JSON values that an `@app.enqueue_middleware` has stored with the job, such as a request ID."""
-        return metadata_of(self.job.trace)
+        """The values that an `@app.enqueue_middleware` has stored with the job, such as a request ID."""
+        return sent_metadata(self.job.trace)
 
     @property
     def should_stop(self) -> bool:
@@ -217,7 +217,7 @@ class Context(StepCalls):
         if isinstance(payload, NewJob):
             raise EnqueueError("rota.Again takes a payload, not a job. For a task, pass a dict of its arguments.")
         declared = handler.kind.payload_type
-        payload_type = declared if isinstance(declared, PayloadType) else PayloadType(declared, kind=self.job.kind)
+        payload_type = declared if isinstance(declared, PayloadType) else PayloadType(declared)
         text = payload_type.encode(payload)
         if middleware := self._host.hooks.enqueue_middleware:
             job = NewJob(self.job.kind, tenant=self.job.tenant, priority=self.job.priority, trace=self.job.trace)

@@ -9,7 +9,7 @@ from typing import Any, Final
 from rota.errors import StepError
 from rota.queue import streams
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.round_trip import encode_output
+from rota.queue.payloads.writer import encode_output
 from rota.queue.streams import ITEM_BYTES_MAX, Emitted, why_full
 from rota.steps.io.run import StepRun
 

@@ -29,7 +29,7 @@ from rota.queue.io.statements import queue_sql
 from rota.queue.job import Finish, NewJob, Outcome
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import with_its_notes
-from rota.queue.payloads.round_trip import encode_job_result
+from rota.queue.payloads.writer import write_result
 from rota.worker.io.hooks.calls import run_without_loop
 
 _Run = Callable[[str, Sequence[Any]], Awaitable[list[Row]]]
@@ -201,7 +201,7 @@ class FinishWith:
         return self._host.schema
 
     def _finish(self) -> Finish:
-        result = None if self.result is None else encode_job_result(self.result)
+        result = None if self.result is None else write_result(self.result)
         # An earlier write may have committed as a pending success. Storing the try then fails.
         how = None if self._host.written is None else TryEnd.DONE
         progress = None if self._host.last_progress is None else encode(self._host.last_progress, what="progress")

@@ -17,7 +17,8 @@ from django.utils.safestring import SafeString
 
 import rota
 from rota.queue.new_job import payload_of
-from rota.queue.payloads.codec import decoder, encode
+from rota.queue.payloads.codec import encode
+from rota.queue.payloads.noted import decoder
 from rota.testing import in_memory
 
 NOON = datetime(2026, 1, 2, 12, tzinfo=UTC)
@@ -238,7 +239,6 @@ def test_a_payload_arrives_with_its_value_and_type(annotation, value):
         (Hidden, None, Hidden()),
     ],
 )
-@pytest.mark.filterwarnings("ignore::rota.PayloadWarning")
 def test_a_payload_is_converted_to_the_handlers_type(annotation, value, expected):
     assert received(annotation, value) == expected
 

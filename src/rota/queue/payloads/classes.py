@@ -1,0 +1,167 @@
+"""Finds the class that a note names.
+
+A note cannot import a module, except one that the program itself imports lazily. Without an annotation, it can name
+only a standard class, a record, an enum or a named tuple.
+"""
+
+import functools
+import importlib
+import importlib.util
+import sys
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from pathlib import Path, PurePosixPath, PureWindowsPath
+from typing import Any, Final
+from uuid import UUID
+from weakref import WeakValueDictionary
+
+from rota.queue.payloads import annotations, records
+from rota.queue.payloads.decoders import Unfit
+from rota.queue.payloads.plans import Plan
+
+_CONTAINERS: Final = (list, tuple, set, frozenset, deque, dict, frozendict, OrderedDict, Counter, defaultdict)
+_SCALARS: Final = (str, int, float, bytes, bytearray, Decimal, UUID, date, datetime, time, timedelta)
+STANDARD_KINDS: Final[dict[str, Any]] = {
+    "Path": type(Path()),
+    **{cls.__name__: cls for cls in (*_CONTAINERS, *_SCALARS, PurePosixPath, PureWindowsPath)},
+}
+"""The classes that a note names without a module."""
+_STANDARD_NAMES: Final = {cls: name for name, cls in STANDARD_KINDS.items()}
+_written: Final[WeakValueDictionary[str, type]] = WeakValueDictionary()
+
+
+class ClassNotFound(Unfit):
+    """A value has a class of this program that this process has not imported."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"It has a {name}, which this process has not imported. Import it where the task is declared")
+
+
+@functools.lru_cache(maxsize=1024)
+def kind_of(cls: type) -> str:
+    """Returns the name of a class in the `kind` of a note."""
+    return _STANDARD_NAMES.get(cls) or f"{records.module_of(cls)}:{cls.__qualname__}"
+
+
+def written_kind(cls: type) -> str:
+    """Like `kind_of`, for a class that this process will then find although no module has it."""
+    kind = kind_of(cls)
+    if kind not in STANDARD_KINDS:
+        _written[kind] = cls
+    return kind
+
+
+@functools.lru_cache(maxsize=1024)
+def restored_class(cls: Any) -> Any:
+    """Returns the class as which an instance arrives without an annotation: its own, a standard base class, or None."""
+    if issubclass(cls, Enum) or annotations.is_record(cls) or (issubclass(cls, tuple) and hasattr(cls, "_fields")):
+        return cls
+    return next((base for base in cls.__mro__ if base in _STANDARD_NAMES), None)
+
+
+def declared_class(kind: str, plan: Plan) -> Any:
+    """Returns the class of this kind that a plan names, or None. It may have moved to another module."""
+    for cls in plan.classes:
+        if kind_of(cls) == kind:
+            return cls
+    if kind in STANDARD_KINDS:
+        return STANDARD_KINDS[kind] if plan.allows(STANDARD_KINDS[kind]) else None
+    moved = [cls for cls in plan.classes if records.bare_name(cls.__qualname__) == records.bare_name(kind)]
+    return moved[0] if len(moved) == 1 else None
+
+
+def undeclared_class(kind: str) -> Any:
+    """Returns the class of this kind for a part without an annotation, or None if this process does not have it."""
+    if kind in STANDARD_KINDS:
+        return STANDARD_KINDS[kind]
+    cls = imported_class(kind) or _created_class(kind)
+    if cls is None and kind.endswith("]"):
+        # This process has not given a generic model these type arguments yet.
+        return undeclared_class(kind.partition("[")[0])
+    if cls is None or restored_class(cls) is not cls or _imports_by_name(cls):
+        return None
+    return cls
+
+
+_imports_by_name: Final = functools.lru_cache(maxsize=1024)(records.imports_by_name)
+
+
+def is_foreign(kind: str) -> bool:
+    """Returns whether a class belongs to another program: a script, or a package that is not installed here."""
+    package = kind.partition(":")[0].partition(".")[0]
+    if package == "__main__" or not package.isidentifier():
+        return True
+    return package not in sys.modules and importlib.util.find_spec(package) is None
+
+
+def imported_class(name: str) -> Any:
+    """Returns the class `module:name` if its module is imported or lazily imported, and otherwise None."""
+    module, _, path = name.partition(":")
+    import_if_lazy(module)
+    found: Any = sys.modules.get(module)
+    for attribute in path.split("."):
+        # Not `getattr`, which a module may answer with an import.
+        found = getattr(found, "__dict__", {}).get(attribute)
+    return found if isinstance(found, type) else None
+
+
+def import_if_lazy(module: str) -> None:
+    """Runs the program's `lazy import` of a module, or of a package that may import it."""
+    names = module.split(".")
+    for length in range(1, len(names) + 1):
+        name = ".".join(names[:length])
+        if module not in sys.modules and name in getattr(sys, "lazy_modules", ()):
+            # The set also has the names that are imported from a module.
+            with suppress(ModuleNotFoundError):
+                importlib.import_module(name)
+
+
+def _created_class(kind: str) -> Any:
+    """Finds a class that a function has created. The last of a name counts, because each call creates it anew."""
+    name = kind.partition(":")[2]
+    if (written := _written.get(kind)) is not None and "<locals>" not in name:
+        return written
+    below = descendants(object) if written is None else type.__subclasses__(written.__base__ or object)
+    named = [cls for cls in below if type.__getattribute__(cls, "__qualname__") == name]
+    return next((cls for cls in reversed(named) if kind_of(cls) == kind), None)
+
+
+def record_class(name: str | None, decoded_as: type, plan: Plan) -> Any:
+    """Returns the class in the `type` of a note, if it is declared or a subclass of a declared record."""
+    if name is None:
+        return None
+    if name == records.name_of(decoded_as):
+        return decoded_as
+    known = [decoded_as, *plan.classes]
+    import_if_lazy(name.partition(":")[0])
+    subclasses = [subclass for cls in known if annotations.is_record(cls) for subclass in descendants(cls)]
+    # The last subclass of a name counts, because `slots=True` replaces a class.
+    subclasses.reverse()
+    for cls in known + subclasses:
+        if records.name_of(cls) == name:
+            return cls
+    if name.startswith("__main__:"):  # The sender ran as a script the module that this process has imported.
+        known += [cls for cls in subclasses if cls.__module__ == decoded_as.__module__]
+    # A declared class may have moved to another module.
+    return next((cls for cls in known if records.bare_name(cls.__name__) == records.bare_name(name)), None)
+
+
+@functools.lru_cache(maxsize=1024)
+def bases_of(cls: type) -> tuple[str, ...]:
+    """Returns the names of the program's record classes from which a class derives."""
+    bases = [base for base in cls.__mro__[1:] if annotations.is_record(base)]
+    own = [base for base in bases if base.__module__.partition(".")[0] not in ("msgspec", "pydantic", "rota")]
+    return tuple(
+        name for name in map(records.name_of, own) if records.bare_name(name) != records.bare_name(cls.__name__)
+    )
+
+
+def descendants(cls: type[object]) -> Iterator[type]:
+    """Yields the imported subclasses of a class, at all levels."""
+    for subclass in type.__subclasses__(cls):
+        yield subclass
+        yield from descendants(subclass)

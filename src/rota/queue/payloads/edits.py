@@ -1,0 +1,37 @@
+"""Carries the notes on a value over to an edited copy of its JSON."""
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from rota.queue.payloads.note import NO_NOTE, Note
+
+
+def edited_note(old: Note, before: Any, new: Note, after: Any) -> Note:
+    """Returns the note on a JSON value that was `before`, and whose new parts have the note `new`.
+
+    A part keeps its old note while it has the same JSON type. A part that was added has none of the old ones.
+    """
+    is_same_type = type(before) is type(after)
+    if old is NO_NOTE or new.kind or new.type or not is_same_type:
+        return new
+    if before == after and new is NO_NOTE:
+        return old
+    if isinstance(after, dict):
+        pairs = {key: (before.get(key), item) for key, item in after.items()}
+    elif isinstance(after, list):
+        pairs = {str(index): (_item(before, index), item) for index, item in enumerate(after)}
+    else:
+        return replace(old, zone=new.zone or old.zone)
+    parts = {key: edited_note(old.part(key), was, new.part(key), item) for key, (was, item) in pairs.items()}
+    if old.type and "root" in old.parts and "root" not in parts:
+        parts = {"root": edited_note(old.part("root"), before, new, after)}
+    keys = new.keys
+    if old.keys is not None and isinstance(after, dict):
+        keys = Note(parts={key: (old.keys if key in before else keys or NO_NOTE).part(key) for key in after})
+    noted_parts = {key: part for key, part in parts.items() if part is not NO_NOTE}
+    return replace(old, parts=noted_parts, each=None, keys=keys, is_new=old.is_new or new.is_new)
+
+
+def _item(items: list[Any], index: int) -> Any:
+    return items[index] if index < len(items) else None

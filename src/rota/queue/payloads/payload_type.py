@@ -1,0 +1,93 @@
+"""The type of a task's payload, as an enqueue uses it."""
+
+from typing import Any, Final
+from uuid import UUID
+
+import msgspec
+
+from rota.errors import PayloadError
+from rota.queue.payloads import merging
+from rota.queue.payloads.noted import decoder
+from rota.queue.payloads.plans import plan_of
+from rota.queue.payloads.writer import PAYLOAD, Unreadable, check_keys, write
+
+_COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancelled": 0, "expired": 0}
+"""A sample of the field `batch`, which the database adds to the payload of a batch's follow-up."""
+
+
+class PayloadType:
+    """Encodes and checks values for the type that a handler takes.
+
+    Raises:
+        TypeError: JSON cannot be decoded into that type.
+    """
+
+    def __init__(self, annotation: Any) -> None:
+        self.annotation = annotation
+        self.plan = plan_of(annotation)
+        self._decode = decoder(self.plan, catches_all=True)
+        self._none = "null" if self.plan.takes_none else "{}"
+
+    def encode(self, value: Any) -> str:
+        """Returns the JSON text of a payload with its notes.
+
+        Raises:
+            PayloadError: A field cannot be stored, or would not arrive unchanged. The error has its path.
+        """
+        if value is None:
+            return self._none
+        try:
+            return write(value, self.plan, PAYLOAD, what="payload")
+        except Unreadable as error:
+            # For the follow-up of a batch, the database will fill in the missing field.
+            if error.text.startswith("{") and self._fits(_with_counts(error.text)):
+                return error.text
+            raise
+
+    def check_text(self, text: str) -> None:
+        """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""
+        self._decode(text)
+        check_keys(text, self.plan)
+
+    def merge_rules(self, value: Any) -> merging.Rules:
+        """Returns the rules by which a merge key combines this payload with an earlier one."""
+        return merging.rules_for(self.annotation, value)
+
+    def for_batch(self, text: str) -> str:
+        """Checks and returns the payload of a batch's follow-up. If it is an object, the database adds a field `batch`.
+
+        Raises:
+            PayloadError: The added field would make the payload invalid.
+        """
+        if text == "null":
+            if self._fits(_with_counts("{}")):
+                return "{}"
+            return text
+        if text.startswith("{") and self._fits(text) and not self._fits(_with_counts(text)):
+            raise PayloadError(
+                "The follow-up of a batch gets the counts in $.batch, which the task's type does not accept: "
+                "add the field `batch: rota.BatchCounts | None = None`.",
+                path="$.batch",
+            )
+        return text
+
+    def _fits(self, text: str) -> bool:
+        try:
+            self._decode(text)
+        except PayloadError:
+            return False
+        return True
+
+
+def check_entered(declared: Any, text: str) -> None:
+    """Like `PayloadType.check_text`, for that or an annotation."""
+    (declared if isinstance(declared, PayloadType) else PayloadType(declared)).check_text(text)
+
+
+def _with_counts(text: str) -> str:
+    fields = msgspec.json.decode(str(text), type=dict[str, msgspec.Raw])
+    return msgspec.json.encode({**fields, "batch": _COUNTS}).decode()
+
+
+UNTYPED: Final = PayloadType(Any)
+"""Also the type for a task that this program does not declare, whose handler chooses how to read the payload."""

@@ -1,0 +1,495 @@
+"""Writes the notes on a value, in one walk along the plan of its type. It calls none of the value's own code.
+
+The walk takes a *column* at a time: all the values that have the same place, such as one field of every record in a
+list. So its cost in Python depends on the structure of a value, and hardly on its size.
+"""
+
+import functools
+import math
+from collections import OrderedDict, defaultdict, deque
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from datetime import datetime, time, timezone
+from itertools import chain, islice, repeat
+from operator import attrgetter, is_not, itemgetter
+from types import NoneType
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from rota.queue.payloads import classes, records
+from rota.queue.payloads.codec import is_secret, parts, to_json
+from rota.queue.payloads.dict_order import note_on_keys
+from rota.queue.payloads.note import ANY_VALUE, DEPTH_MAX, NO_NOTE, Note, checksum_of, note_on_parts
+from rota.queue.payloads.plans import ANY, Plan, Shape
+from rota.queue.payloads.scalars import ATOMS, are_equal, to_builtin
+
+type Notes = Note | list[Note]
+"""The note that all values of a column share, or one for each."""
+
+_ABSENT: Final = frozenset({NoneType, msgspec.UnsetType})
+_PLAIN: Final = ATOMS | _ABSENT
+_BINARY: Final = (bytes, bytearray, memoryview)
+_COLUMNS_MIN: Final = 4
+"""With fewer rows than this, all cells of the same type form one column."""
+
+
+class Survey:
+    """One walk over a value.
+
+    Args:
+        in_jsonb: Whether the value is stored as jsonb, which reorders keys.
+        as_input: The option of `encode`.
+        in_full: Whether all notes must suffice to build their records without validation. Otherwise only those on
+            records that run code do.
+        checks_keys: Whether a key is lost if its dict is meant for a class without such a field.
+        is_validated: Whether the value will be validated. Otherwise every field that code may change counts as changed.
+
+    Attributes:
+        is_json: Whether the value consists only of JSON values.
+        has_rules: Whether a record can be built without validation.
+        is_new: Whether a note has a class or a loss, which the previous release does not read.
+        has_losses: Whether a part is lost.
+        has_code: Whether decoding a record may change or refuse it.
+        has_doubts: Whether the JSON of a part comes from code that may lose data.
+        trusts_eq: Whether `==` compares all data of the records.
+    """
+
+    __slots__ = (
+        *("as_input", "checks_keys", "has_code", "has_doubts", "has_losses", "has_rules", "in_full", "in_jsonb"),
+        *("is_json", "is_new", "is_validated", "trusts_eq", "_in_model"),
+    )
+
+    def __init__(
+        self,
+        *,
+        in_jsonb: bool,
+        as_input: bool = False,
+        in_full: bool = False,
+        checks_keys: bool = False,
+        is_validated: bool = True,
+    ) -> None:
+        self.in_jsonb = in_jsonb
+        self.as_input = as_input
+        self.in_full = in_full
+        self.checks_keys = checks_keys
+        self.is_validated = is_validated
+        self.has_rules = self.is_new = self.has_losses = self.has_code = self.has_doubts = False
+        self.is_json = self.trusts_eq = True
+        # pydantic writes some values in a model in a form of its own.
+        self._in_model = False
+
+    def note(self, value: Any, plan: Plan) -> Note:
+        """Returns the note on a whole value."""
+        notes = self._column([value], plan, 0, self.in_full or plan.runs_code)
+        return notes if isinstance(notes, Note) else notes[0]
+
+    def lost(self, reason: str) -> Note:
+        """Returns the note on a part that does not arrive."""
+        self.has_losses = self.is_new = True
+        return Note(lost=reason)
+
+    def _column(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
+        """Returns the notes on values of the same declared type. `in_full` is the option for these values."""
+        present = set(map(type, values))
+        if self._in_model and float in present:
+            # pydantic may write NaN as null.
+            self.has_doubts |= not all(math.isfinite(value) for value in values if type(value) is float)
+        if present <= _PLAIN and not (plan.is_open and str in present and _has_rivals(plan, str)):
+            return NO_NOTE
+        if len(present) == 1:
+            return self._of_class(values, plan, depth, in_full)
+        if len(present - _ABSENT) == 1:
+            # Only a loss changes a null, so it can share that of the others.
+            others = [value for value in values if type(value) not in _ABSENT]
+            notes = self._of_class(others, plan, depth, in_full)
+            if isinstance(notes, Note) and not self.has_losses:
+                return notes
+            rest = iter(_listed(notes))
+            return [NO_NOTE if type(value) in _ABSENT else next(rest) for value in values]
+        return _grouped(values, map(type, values), lambda same: self._column(same, plan, depth, in_full))
+
+    def _of_class(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
+        """Like `_column`, for values of one class."""
+        cls: Any = type(values[0])
+        shape = _shape_of_values(cls)
+        self.is_json &= cls is dict or cls is list or cls is str
+        if shape is Shape.SCALAR:
+            return self._scalars(values, plan, depth, in_full)
+        if depth > DEPTH_MAX:
+            return [self._too_deep(value, plan) for value in values]
+        if shape is Shape.ARRAY:
+            return self._arrays(values, plan, depth + 1, in_full)
+        describe = self._records if shape is Shape.RECORD else self._mappings
+        if len(values) == 1 or (shape is Shape.RECORD and _layout_of(cls).is_regular):
+            return describe(values, plan, depth + 1, in_full)
+        keys = list(map(tuple, values if shape is Shape.MAPPING else map(_fields, values)))
+        if keys.count(keys[0]) == len(keys) and (shape is Shape.RECORD or _are_strings(keys[0])):
+            return describe(values, plan, depth + 1, in_full)
+        # Keys such as 1 and 1.0 are equal, but need other notes.
+        typed_keys = [one if _are_strings(one) else index for index, one in enumerate(keys)]
+        return _grouped(values, typed_keys, lambda same: describe(same, plan, depth + 1, in_full))
+
+    def _too_deep(self, value: Any, plan: Plan) -> Note:
+        if not any(part.is_open for part in plan.reached()):
+            return NO_NOTE
+        if all(type(part) in (dict, list) for _, part in parts(value)):
+            return NO_NOTE
+        return self.lost("depth")
+
+    def _kind(self, cls: Any, plan: Plan) -> str | None:
+        """Returns the `kind` for values of a class, if their annotation allows it but would not restore it."""
+        if not plan.is_open or not plan.allows(cls):
+            return None
+        if cls not in plan.classes:
+            cls = classes.restored_class(cls)
+        if cls is None:
+            self.has_doubts = True
+            return None
+        if cls in (dict, list, str) and not _has_rivals(plan, cls):
+            return None
+        self.is_new = True
+        return classes.written_kind(cls)
+
+    # Scalars
+
+    def _scalars(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
+        cls: Any = type(values[0])
+        if classes.restored_class(cls) is not cls and cls not in plan.classes:
+            plain = list(map(_to_plain, values))
+            if all(map(is_not, plain, values, strict=True)):
+                return self._column(plain, plan, depth, in_full)
+        if issubclass(cls, _BINARY) and not any(map(plan.allows, _BINARY)) and plan.allows(str):
+            return self.lost("base64")
+        if classes.restored_class(cls) is None or (self._in_model and issubclass(cls, _BINARY)):
+            self.has_doubts = True
+        note = _note_on_scalar(cls if in_full else None, self._kind(cls, plan))
+        if not issubclass(cls, datetime | time):
+            return note
+        zones = list(map(attrgetter("tzinfo"), values))
+        if len(set(map(id, zones))) == 1:
+            return self._in_zone(note, zones[0])
+        notes = [self._in_zone(note, zone) for zone in zones]
+        return notes[0] if notes.count(notes[0]) == len(notes) else notes
+
+    def _in_zone(self, note: Note, zone: Any) -> Note:
+        if type(zone) is timezone and zone.utcoffset(None).total_seconds() % 60:
+            return self.lost("changed")  # JSON has an offset in minutes.
+        name = getattr(zone, "key", None)
+        return note if name is None else replace(note, zone=name)
+
+    # Containers
+
+    def _own_note(self, values: Sequence[Any], plan: Plan) -> Notes:
+        """Returns what is noted on containers of one class besides their parts."""
+        cls: Any = type(values[0])
+        kind = self._kind(cls, plan)
+        if issubclass(cls, deque | defaultdict):
+            notes = [Note(kind=kind, argument=_argument_of(value)) for value in values]
+            self.is_new |= any(note.argument is not None for note in notes)
+            return notes
+        if kind is None:
+            return NO_NOTE
+        if hasattr(cls, "_fields") and classes.imported_class(kind) is not cls:
+            # Database drivers create such a class for each query.
+            return Note(kind=kind, argument=" ".join(cls._fields))
+        return Note(kind=kind)
+
+    def _arrays(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
+        own = self._own_note(values, plan)
+        lengths = list(map(len, values))
+        is_table = isinstance(values[0], tuple) and len(values) > lengths[0]
+        if plan.has_fields or is_table:
+            if lengths.count(lengths[0]) != len(lengths):
+                return _grouped(values, lengths, lambda same: self._arrays(same, plan, depth, in_full))
+            columns = {}
+            for index, column in enumerate(zip(*values, strict=True)):
+                columns[str(index)] = self._column(column, plan.item(index), depth, in_full)
+            return _rows(own, columns, len(values))
+        items = values[0] if len(values) == 1 and type(values[0]) is list else list(chain.from_iterable(values))
+        notes = self._column(items, plan.item(), depth, in_full)
+        if isinstance(notes, Note):
+            return own if notes is NO_NOTE else _each_of(own, lambda note: replace(note, each=notes))
+        rest = iter(notes)
+        rows = zip(_listed(own), lengths, strict=False)
+        return [note_on_parts(note, map(str, range(length)), list(islice(rest, length))) for note, length in rows]
+
+    def _mappings(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
+        """Returns the notes on mappings that have the same keys."""
+        first = values[0]
+        own = self._own_note(values, plan)
+        keys = tuple(first)
+        on_keys = None
+        if not _are_strings(keys):
+            self.is_json = False
+            given, keys = keys, _stored_keys(keys)
+            if len(keys) != len(given):
+                return [self._collision(value) for value in values]
+            self.has_doubts |= self._in_model and plan.keys.is_any
+            on_keys = self._on_keys(given, keys, plan.keys, depth)
+        # msgspec writes an OrderedDict in the order in which its keys were added.
+        order = keys if isinstance(first, OrderedDict) else note_on_keys(keys).order if self.in_jsonb else ()
+        if order or on_keys:
+            own = _each_of(own, lambda note: replace(note, order=order, keys=on_keys))
+        read = dict.values if isinstance(first, dict) and not isinstance(first, OrderedDict) else type(first).values
+        if plan.has_fields or len(values) >= _COLUMNS_MIN:
+            known = _known_keys(plan) if self.checks_keys else None
+            columns: dict[str, Notes] = {}
+            for key, column in zip(keys, zip(*map(read, values), strict=True), strict=True):
+                if known is not None and key not in known:
+                    columns[key] = self.lost("unknown")
+                else:
+                    columns[key] = self._column(column, plan.entry(key), depth, in_full)
+            return _rows(own, columns, len(values))
+        notes = self._column(list(chain.from_iterable(map(read, values))), plan.entry(), depth, in_full)
+        if notes is NO_NOTE:
+            return own
+        rest = iter(_listed(notes))
+        rows = islice(_listed(own), len(values))
+        return [note_on_parts(note, keys, list(islice(rest, len(keys)))) for note in rows]
+
+    def _on_keys(self, given: Sequence[Any], stored: Sequence[str], plan: Plan, depth: int) -> Note | None:
+        """Returns the note whose parts describe the keys of a mapping."""
+
+        def describe(same: Sequence[Any]) -> Notes:
+            # Unlike values, numbers become strings as keys.
+            cls: Any = type(same[0])
+            if cls in (int, float):
+                return _note_on_scalar(None, self._kind(cls, plan))
+            plain = list(map(_to_plain, same))
+            if type(plain[0]) in (int, float) and classes.restored_class(cls) is not cls:
+                return describe(plain)
+            return self._column(same, plan, depth, False)
+
+        notes = _grouped(given, map(type, given), describe)
+        note = note_on_parts(NO_NOTE, stored, list(islice(_listed(notes), len(given))))
+        if note is NO_NOTE:
+            return None
+        self.is_new = True
+        return note
+
+    def _collision(self, mapping: Any) -> Note:
+        """Returns the note on a mapping whose keys become the same string. Their order decides which stays."""
+        backwards = dict(reversed(list(mapping.items())))
+        loses_values = msgspec.json.decode(to_json(mapping)) != msgspec.json.decode(to_json(backwards))
+        return self.lost("collision" if loses_values else "changed")
+
+    # Records
+
+    def _records(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
+        """Returns the notes on records of one class that have the same fields."""
+        cls: Any = type(values[0])
+        layout = _layout_of(cls)
+        in_full = in_full or layout.runs_code or (layout.is_model and not self.is_validated)
+        self.has_code |= layout.is_validated
+        self.has_doubts |= layout.has_doubts or (layout.has_hooks and bool(records.attributes_of(values[0])))
+        self.trusts_eq &= layout.has_full_eq
+        is_declared = cls in plan.classes and not plan.is_any
+        fields = ANY.of(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
+
+        names = layout.names
+        if not layout.is_regular:
+            names = [name for name in _fields(values[0]) if name in layout.names or name not in fields]
+        keys = layout.keys[self.as_input]
+        # The validation of a model checks its simple fields.
+        skips_simple = layout.is_model and not in_full
+        columns: dict[str, Notes] = {}
+        was_in_model = self._in_model
+        self._in_model |= layout.is_model
+        for name in names:
+            field = fields.get(name, ANY)
+            if not (skips_simple and field.needs_no_note):
+                columns[keys.get(name, name)] = self._column(_field_of(values, name, layout), field, depth, in_full)
+        self._in_model = was_in_model
+
+        own = Note(type=layout.name, kind=self._kind(cls, plan))
+        if not is_declared and (bases := classes.bases_of(cls)):
+            own.bases = bases
+            self.is_new = True
+        if in_full:
+            self.has_rules = True
+            own.rules = {name: records.field_rules(cls).get(name, 0) for name in names}
+            own.lacks_hooks = not layout.has_hooks
+            if not self.is_validated and layout.runs_code:
+                own.changed = dict.fromkeys(plan.of(cls).converted_fields & own.rules.keys(), ANY_VALUE)
+        if layout.is_model:
+            if self.in_jsonb and values[0].model_extra:
+                own.order = note_on_keys(tuple(keys.get(name, name) for name in names)).order
+            return _rows(_with_unset(own, values, layout), columns, len(values))
+        is_implied = is_declared and not (in_full or own.kind)
+        return _rows(NO_NOTE if is_implied else own, columns, len(values))
+
+
+class _Layout:
+    """What the survey needs to know about a record's class for each column.
+
+    Attributes:
+        names: The fields that are stored.
+        keys: Their keys in JSON, by the option `as_input`.
+        is_regular: Whether its instances have the same fields.
+        is_validated: Whether decoding an instance may change or refuse it.
+        default_checksums: Those of the JSON of a model's defaults, as far as they are known.
+    """
+
+    def __init__(self, cls: Any) -> None:
+        self.name = records.name_of(cls)
+        self.names = records.stored_fields(cls)
+        self.keys = [{name: records.usual_key(cls, name, as_input=one) for name in self.names} for one in (False, True)]
+        self.is_model = records.is_pydantic(cls)
+        self.is_regular = not self.is_model or cls.model_config.get("extra") != "allow"
+        self.has_hooks = records.has_hooks(cls)
+        self.runs_code = ANY.of(cls).runs_code
+        self.fields = records.fields(cls)
+        self.is_validated = self.is_model or self.runs_code or not all(one.parameter for one in self.fields.values())
+        self.has_doubts = records.has_serializers(cls) or (not self.is_model and records.instructs_pydantic(cls))
+        self.has_full_eq = records.compares_all_fields(cls)
+        self.default_checksums: dict[str, int] = {}
+
+
+_layout_of: Final = functools.lru_cache(maxsize=1024)(_Layout)
+
+
+@functools.lru_cache(maxsize=1024)
+def _shape_of_values(cls: type) -> Shape:
+    shape = ANY.of(cls).shape
+    return Shape.SCALAR if shape is Shape.ANY else shape
+
+
+def _fields(record: Any) -> dict[str, Any]:
+    return records.fields_of(record) or {}
+
+
+def _field_of(values: Sequence[Any], name: str, layout: _Layout) -> list[Any]:
+    """Returns one field of each record, or None if it is not set."""
+    try:
+        if layout.is_model:
+            return list(map(itemgetter(name), map(vars, values)))
+        return list(map(attrgetter(name), values))
+    except AttributeError, KeyError:
+        return [_fields(value).get(name) for value in values]
+
+
+def _with_unset(own: Note, models: Sequence[Any], layout: _Layout) -> Notes:
+    """Adds the fields that were not given to the note on some models."""
+
+    def describe(same: Sequence[Any]) -> Note:
+        given = same[0].__pydantic_fields_set__
+        unset = {name: _default_checksum(same, name, layout) for name in layout.fields if name not in given}
+        return replace(own, unset=unset) if unset else own
+
+    given = list(map(attrgetter("__pydantic_fields_set__"), models))
+    if given.count(given[0]) == len(given):
+        return describe(models)
+    return _grouped(models, map(frozenset, given), describe)
+
+
+def _default_checksum(models: Sequence[Any], name: str, layout: _Layout) -> int:
+    """Returns the checksum of a field's JSON if it has its constant default, so that an edit can be recognized."""
+    field = layout.fields[name]
+    if field.is_generated or field.is_required or layout.has_doubts:
+        return ANY_VALUE
+    default = field.default if field.factory is None else field.factory()
+    if not are_equal(_field_of(models, name, layout), [default] * len(models)):
+        return ANY_VALUE
+    if name not in layout.default_checksums:
+        cls: Any = type(models[0])
+        stored = records.as_object(cls, msgspec.json.decode(to_json(models[0])))
+        layout.default_checksums[name] = checksum_of(stored.get(records.key_of(cls, name, stored) or name))
+    return layout.default_checksums[name]
+
+
+@functools.lru_cache(maxsize=1024)
+def _note_on_scalar(cls: Any, kind: str | None) -> Note:
+    if cls is None and kind is None:
+        return NO_NOTE
+    return Note(type=None if cls is None else records.name_of(cls), kind=kind)
+
+
+def _to_plain(value: Any) -> Any:
+    """Converts a lazy string, a NumPy value or a subclass of a scalar to the equal standard value."""
+    if isinstance(value, memoryview):
+        return bytes(value)
+    return value if is_secret(value) else to_builtin(value)
+
+
+@functools.lru_cache(maxsize=1024)
+def _has_rivals(plan: Plan, cls: type) -> bool:
+    """Returns whether a union has another member that a JSON object, array or string may fit."""
+    if len(plan.members) == 1 or cls not in plan.classes:
+        return False
+    if cls is str:
+        return any(member.shape is Shape.SCALAR and member.cls not in (*ATOMS, object) for member in plan.members)
+    shapes = (Shape.MAPPING, Shape.RECORD) if cls is dict else (Shape.ARRAY,)
+    return any(member.shape in shapes and member.cls is not cls for member in plan.members)
+
+
+@functools.lru_cache(maxsize=1024)
+def _known_keys(plan: Plan) -> set[str] | None:
+    """Returns the keys that the records in a plan have, or None if it also takes others, or leaves them to pydantic."""
+    known = set()
+    for member in plan.members:
+        if member.shape in (Shape.ANY, Shape.MAPPING) or records.instructs_pydantic(member.cls):
+            return None
+        if member.shape is Shape.RECORD:
+            known |= {*member.by_key, getattr(getattr(member.cls, "__struct_config__", None), "tag_field", "")}
+    return known or None
+
+
+def _argument_of(container: Any) -> int | str | None:
+    """Returns the limit of a deque, or the name of a defaultdict's factory if that is a standard class."""
+    if isinstance(container, deque):
+        return container.maxlen
+    factory = container.default_factory
+    return classes.kind_of(factory) if factory in classes.STANDARD_KINDS.values() else None
+
+
+def _are_strings(keys: Sequence[Any]) -> bool:
+    return set(map(type, keys)) <= {str}
+
+
+def _stored_keys(keys: Sequence[Any]) -> tuple[str, ...]:
+    """Returns the distinct strings that keys become. Those that only pydantic can write get their usual text."""
+    try:
+        return tuple(msgspec.json.decode(to_json(dict.fromkeys(keys))))
+    except TypeError:
+        return tuple(dict.fromkeys(map(str, keys)))
+
+
+# Combining notes
+
+
+def _listed(notes: Notes) -> Iterable[Note]:
+    return repeat(notes) if isinstance(notes, Note) else notes
+
+
+def _each_of(notes: Notes, change: Callable[[Note], Note]) -> Notes:
+    return change(notes) if isinstance(notes, Note) else list(map(change, notes))
+
+
+def _grouped(values: Sequence[Any], keys: Iterable[Hashable], describe: Callable[[list[Any]], Notes]) -> Notes:
+    """Describes the values that have the same key together."""
+    places: defaultdict[Hashable, list[int]] = defaultdict(list)
+    for place, key in enumerate(keys):
+        places[key].append(place)
+    notes = [NO_NOTE] * len(values)
+    for same in places.values():
+        described = describe([values[place] for place in same])
+        if described is not NO_NOTE:
+            for place, note in zip(same, _listed(described), strict=False):
+                notes[place] = note
+    return notes[0] if notes.count(notes[0]) == len(notes) else notes
+
+
+def _rows(own: Notes, columns: Mapping[str, Notes], count: int) -> Notes:
+    """Returns the notes on some records or containers, given those on themselves and those on each of their parts."""
+    noted = {key: notes for key, notes in columns.items() if notes is not NO_NOTE}
+    if not noted:
+        return own
+    shared = {key: notes for key, notes in noted.items() if isinstance(notes, Note)}
+    if len(shared) == len(noted):
+        return _each_of(own, lambda note: replace(note, parts=shared))
+    rows = []
+    for note, *cells in islice(zip(_listed(own), *map(_listed, noted.values()), strict=False), count):
+        own_parts = {key: cell for key, cell in zip(noted, cells, strict=True) if cell is not NO_NOTE}
+        rows.append(replace(note, parts=own_parts) if own_parts else note)
+    return rows
