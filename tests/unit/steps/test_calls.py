@@ -67,7 +67,7 @@ def maybe_snoozes() -> Size | rota.Snooze:
 
 
 def unresolved() -> "Missing":  # noqa: F821
-    raise AssertionError
+    return Size(6)
 
 
 def wrong() -> Size:
@@ -103,7 +103,8 @@ async def run(app, body, *, for_s=None, **options):
 @pytest.mark.parametrize(
     ("function", "options", "expected"),
     [
-        (lambda: (1, {"b": 1, "a": WHEN}), {}, [1, {"b": 1, "a": "2030-01-01T00:00:00Z"}]),
+        (lambda: (1, {"b": 1, "a": WHEN}), {}, (1, {"b": 1, "a": WHEN})),
+        (unresolved, {}, Size(6)),
         (lambda: WHEN, {"type": datetime}, WHEN),
         (Camera(), {}, Size(1)),
         (functools.partial(Camera().measure, width=4), {}, [Size(4)]),
@@ -152,7 +153,6 @@ BAD_INPUT = {
     "at most 1,048,576": lambda ctx: ctx.step("it", lambda: "x" * 2**20),
     "is a secret": lambda ctx: ctx.step("it", lambda: Login(password="hunter2")),
     r"does not fit its type: \$.width": lambda ctx: ctx.step("it", wrong),
-    "cannot be resolved": lambda ctx: ctx.step("it", unresolved),
     "is a generator": lambda ctx: ctx.step("it", generator),
     "The type 'int'": lambda ctx: ctx.step("it", int, type="int"),
     "The type 5": lambda ctx: ctx.wait("it", type=5),

@@ -126,7 +126,7 @@ async def test_a_replay_for_a_lost_child_keeps_the_signal_and_the_failure_that_l
         job = await app.enqueue(flow)
         await app.signal(job, "paid", 5)
         await queue.drain(for_s=600)
-        assert await app.result(job) == [5, ["child"]]
+        assert await app.result(job) == (5, ["child"])
     assert effects == ["hotel", "refund"]
 
 

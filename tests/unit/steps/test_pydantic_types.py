@@ -17,8 +17,9 @@ from pydantic_ai import Agent, AgentRunResult
 from pydantic_ai import messages as ai
 
 import rota
-from rota.steps.results import decoder_of, encode_result, misfit, signature_of
+from rota.steps.results import decoder_of, misfit, signature_of
 from rota.testing import in_memory
+from tests.unit.queue.payloads.test_writer import step
 
 
 class Cat(BaseModel):
@@ -76,6 +77,8 @@ OF_STEPS = {
     "url in a dataclass": (Link, Link(AnyUrl("https://example.com/a"))),
     "annotated": (dict[str, Span], {"pages": range(2, 5)}),
     "standard classes": (tuple[deque[int], IPv4Address, Fraction], (deque([1]), IPv4Address(1), Fraction(1, 3))),
+    "classes with the same fields": (list[Photo | Scan], [Scan(b"a")]),
+    "validator in a union": (list[Pet | Annotated[int, AfterValidator(lambda n: 2 * n)]], [1]),
     "base class": (list[BaseMessage], CHAT),
 }
 IMAGE = ai.ImageUrl("https://example.com/a.png")
@@ -154,43 +157,41 @@ async def test_a_value_passes_through_arguments_signals_messages_and_results(cas
         await app.send(job, "topic", value)
         await queue.drain()
         assert seen == [value] * 4
-        if case == "graph state":
-            # A job's result has JSON values for a type that only pydantic can read.
-            assert (await app.result(job))["messages"][0]["content"] == value["messages"][0].content
+        assert await app.result(job) == value
 
 
 @pytest.mark.parametrize(
     ("annotation", "value", "reason"),
     [
-        (list[Photo | Scan], [Scan(b"a")], r"\$\[0\] is of type Scan and would arrive as Photo"),
         (list[Pet], [Dog(chip="1234")], r"\$\[0\].chip is a secret"),
-        (list[Pet | Annotated[int, AfterValidator(lambda n: 2 * n)]], [1], r"\$\[0\] changes"),
         (list[Pet | float], [float("nan")], r"\$\[0\]"),
         (list[Pet], [Cat(petName="\0")], r"U\+0000"),
-        (list[Pet], ["cat"], r"\$\[0\] does not fit"),
+        (list[Pet], ["cat"], r"does not fit its type: \$\[0\]"),
     ],
 )
 def test_a_result_that_would_change_is_refused(annotation, value, reason):
     with pytest.raises(rota.StepError, match=reason):
-        encode_result("make", value, signature_of("make", print, annotation).plan)
+        step(annotation, value)
 
 
-def test_a_type_that_needs_no_adapter_is_read_without_one():
-    assert decoder_of("read", Annotated[int, AfterValidator(lambda n: 2 * n)])("4") == 4
+def test_a_validator_applies_to_a_signal_but_not_to_a_result():
+    doubled = Annotated[int, AfterValidator(lambda n: 2 * n)]
+    assert (decoder_of("read", doubled)("4"), signature_of("make", print, doubled).decode("4")) == (8, 4)
     assert misfit('["4"]', decoder_of("read", list[int | None])) is not None
 
 
 def test_pydantic_is_optional_and_not_imported_without_need():
     program = """
-import sys, pathlib, typing, rota
+import sys, pathlib, typing, msgspec, rota
 from rota.steps.results import decoder_of, misfit
 
 assert misfit("1", decoder_of("read", dict[str, tuple[pathlib.Path | None, typing.Any, bytes]]))
 assert "pydantic" not in sys.modules
 sys.modules["pydantic"] = None
 assert misfit("1", decoder_of("read", complex))
+assert decoder_of("read", list[set[int] | list[int]])("[[1]]") == [[1]]
 try:
-    decoder_of("read", list[set[int] | list[int]])
+    decoder_of("read", typing.Annotated[str, msgspec.Meta(gt=1)])
 except rota.StepError as error:
     print(error)
 """

@@ -1,8 +1,10 @@
 """The exceptions that a step names in `raises` are stored like results."""
 
 import gc
+import importlib
 import json
 import subprocess
+import sys
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Annotated
@@ -138,11 +140,13 @@ async def test_an_invalid_option_is_refused(app, raises):
         await flow()
 
 
-def test_a_subclass_that_is_not_imported_keeps_its_name_and_its_bases():
+def test_a_subclass_that_is_not_imported_fails_the_step():
     text, _ = encode_raised("pay", type("Lazy", (Stolen,), {"__module__": "absent"})(code=1), (Declined,))
     gc.collect()
-    error = restore_raised("pay", text, (Declined,))
-    assert (repr(error), isinstance(error, Stolen)) == ("Lazy('declined with 1')", True)
+    with pytest.raises(
+        rota.StepError, match=r"^Step 'pay' has raised absent\.Lazy, which this process has not imported"
+    ):
+        restore_raised("pay", text, (Declined,))
 
 
 def test_classes_may_move_to_another_module():
@@ -225,11 +229,17 @@ def test_a_class_of_the_main_script_has_one_name_in_all_processes():
     assert json.loads(encode_raised("pay", in_child(), (in_child,))[0])["classes"][0] == ["__main__", "Odd"]
 
 
-def test_a_stand_in_has_the_names_of_the_stored_class():
-    text, _ = encode_raised("pay", Stolen(code=1), (Declined,))
-    text = text.replace(f'"{__name__}","Stolen"', '"absent","Bank.Card.Lost"')
-    stand_in = type(restore_raised("pay", text, (Declined,)))
-    assert (stand_in.__module__, stand_in.__qualname__, stand_in.__name__) == ("absent", "Bank.Card.Lost", "Lost")
+def test_a_subclass_behind_a_lazy_import_is_restored(tmp_path, monkeypatch):
+    (tmp_path / "lazy_bank.py").write_text(f"from {__name__} import Declined\nclass Stolen(Declined): ...\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    text = encode_raised("pay", Stolen(code=1), (Declined,))[0].replace(
+        f'"{__name__}","Stolen"', '"lazy_bank","Stolen"'
+    )
+    (tmp_path / "lazy_shop.py").write_text("lazy from lazy_bank import Stolen\n")
+    importlib.import_module("lazy_shop")
+    assert "lazy_bank" not in sys.modules
+    error = restore_raised("pay", text, (Declined,))
+    assert (type(error), error.code) == (sys.modules["lazy_bank"].Stolen, 1)
 
 
 def test_an_exception_that_raises_does_not_cover_is_not_restored():

@@ -42,9 +42,8 @@ AS_BYTES = [len, list, lambda it: it == OUTPUT, lambda it: it.strip(), lambda it
 # A type, a value, ways to read it, and whether they give the right answer.
 CASES = [
     (bytes, OUTPUT, AS_BYTES, True),
-    (Any, OUTPUT, AS_BYTES, False),
+    (Any, OUTPUT, AS_BYTES, True),
     (str, bytearray(OUTPUT), AS_BYTES, False),
-    (Any, OUTPUT, [bool, lambda it: b64decode(it) if isinstance(it, str) else it], True),
     (Event, Paid(1, 5), [repr], True),
     (Event | None, Refunded(1, 5), [repr], True),
     (Pet, Dog(age=3), [repr], True),
@@ -83,23 +82,12 @@ async def test_a_result_is_right_or_fails_only_its_reader(seed):
         if is_right:
             assert await app.result(reads, timeout_s=0)
         else:
-            assert "in the result of step 'work'" in queue.job(reads.id).last_error
+            assert "was not stored, because it" in queue.job(reads.id).last_error
 
 
-async def test_declaring_the_type_repairs_a_stored_result():
-    app, types = rota.App(settings=rota.Settings()), [bytes, None]
-
-    @app.job
-    async def flow(ctx):
-        output = await ctx.step("work", lambda: OUTPUT, type=types.pop())
-        await ctx.step("pass on", lambda: {"output": [output, None]})
-        await ctx.sleep("deploy", 1)
-        return len(output)
-
-    with in_memory(app) as queue:
-        job = await app.enqueue(flow)
-        await queue.drain(for_s=1)
-        assert await app.result(job, timeout_s=0) == len(OUTPUT)
+def test_declaring_the_type_repairs_a_result_that_an_older_release_has_stored():
+    text = '"YSBiCmMK"'
+    assert with_notes("work", signature_of("work", int, bytes).decode(text), text, '{"$":"bytes"}') == OUTPUT
 
 
 def stored_and_read(value, annotation):
@@ -146,9 +134,15 @@ def test_a_result_that_cannot_be_read_back_gets_no_notes():
     assert notes_on("text", '"text"', signature_of("work", int, int)) is None
 
 
-def test_bytes_without_a_type_work_as_base64_text():
-    notes, (text, empty, plain) = stored_and_read([b"x", b"", "eA=="], Any)
-    assert notes == {"$[0]": "bytes", "$[1]": "bytes"}
+def read_old(text, notes):
+    """Returns a result without a type that a release before 0.8 has stored."""
+    return with_notes("work", json.loads(text), text, notes)
+
+
+def test_the_bytes_of_an_older_release_work_as_base64_text():
+    text, empty, plain = read_old('["eA==","","eA=="]', '{"$[0]":"bytes","$[1]":"bytes"}')
+    assert b64decode(text) == b"x"
+    assert stored_and_read({"output": [text, None]}, Any)[1] == {"output": ["eA==", None]}
     assert (text == plain, text != plain, text != "other", bool(text), bool(empty)) == (True, False, True, True, False)
     assert (text.strip("e="), text.rstrip("e="), {plain: 1}[text]) == ("A", "eA", 1)
 
@@ -156,16 +150,15 @@ def test_bytes_without_a_type_work_as_base64_text():
 @pytest.mark.parametrize("read", [*AS_BYTES, lambda it: it.rstrip(), lambda it: it != OUTPUT])
 def test_base64_text_refuses_to_be_used_as_bytes(read):
     with pytest.raises(rota.StepError) as refused:
-        read(stored_and_read([OUTPUT], Any)[1][0])
+        read(read_old('["YSBiCmMK"]', '{"$[0]":"bytes"}')[0])
     assert str(refused.value) == (
         "$[0] in the result of step 'work' was binary, and is Base64 text. Declare its type, as with type=bytes, and "
         "retry."
     )
 
 
-def test_a_mapping_that_has_lost_entries_refuses_every_use():
-    notes, got = stored_and_read([{1: "a", "1": "b"}], Any)
-    assert notes["$[0]"] == "colliding keys"
+def test_a_mapping_of_an_older_release_that_has_lost_entries_refuses_every_use():
+    got = read_old('[{"1":"b"}]', '{"$[0]":"colliding keys"}')
     with pytest.raises(rota.StepError) as refused:
         got[0].items()
     assert str(refused.value) == (

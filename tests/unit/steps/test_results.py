@@ -113,10 +113,15 @@ def test_a_generator_is_refused(function):
         signature_of("a", function, None)
 
 
-def test_an_annotation_that_cannot_be_resolved_needs_the_option_type():
-    with pytest.raises(rota.StepError, match=r"^The return type of the function of step 'a' .*Missing.*\. Define or"):
-        signature_of("a", returning("Missing"), None)
-    assert signature_of("a", returning("Missing"), int).type.annotation is int
+def test_an_unknown_name_in_an_annotation_counts_as_any():
+    assert signature_of("a", returning("Missing"), None).decode('{"id":1}') == {"id": 1}
+    assert signature_of("a", returning("tuple[Decimal, Missing]"), None).decode('["1","2"]') == (Decimal(1), "2")
+
+
+def test_an_annotation_that_cannot_be_evaluated_needs_the_option_type():
+    with pytest.raises(rota.StepError, match=r"^The return type of the function of step 'a' cannot be evaluated"):
+        signature_of("a", returning("list[int"), None)
+    assert signature_of("a", returning("list[int"), int).plan.annotation is int
 
 
 @pytest.mark.parametrize("given", ["int", [Order], (Order,)])
@@ -156,27 +161,15 @@ def test_any_error_of_a_results_own_code_is_a_misfit():
 
 
 def encoded(value, result_type=Any):
-    lost = []
-    return *encode_result("a", value, signature_of("a", fetch, result_type).type, lost.append), lost
+    return encode_result("a", value, signature_of("a", fetch, result_type).plan)
 
 
 @pytest.mark.parametrize(
-    ("value", "result_type", "text"), [(None, int, "null"), ([1], Any, "[1]"), (Order(1), Order, '{"id":1}')]
+    ("value", "result_type", "text"),
+    [(None, int, "null"), ([1], Any, "[1]"), (Order(1), Order, '{"id":1}'), (Decimal("1.5"), Any, '"1.5"')],
 )
-def test_a_result_that_is_read_back_as_it_was_has_no_warning(value, result_type, text):
-    assert encoded(value, result_type) == (text, None, [])
-
-
-def test_a_result_that_lacks_an_annotation_is_reported_apart():
-    text, warning, (lost,) = encoded(Decimal("1.5"))
-    assert (text, warning) == ('"1.5"', None)
-    assert lost.startswith("The task receives the step's Decimal result as str")
-
-
-def test_a_result_that_changes_is_stored_with_a_warning():
-    text, warning, lost = encoded(b"x", str)
-    assert (text, lost) == ('"eA=="', [])
-    assert warning.startswith("The result of step 'a' ")
+def test_a_result_is_stored_as_plain_json(value, result_type, text):
+    assert encoded(value, result_type) == text
 
 
 @pytest.mark.parametrize(

@@ -9,13 +9,12 @@ import threading
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated, Never, TypedDict, Unpack
+from typing import Annotated, TypedDict, Unpack
 from uuid import UUID
 
 import msgspec
 import pydantic
 import pytest
-from rota.queue.payloads.changes import warn_once
 
 import rota
 from rota.testing import in_memory
@@ -72,40 +71,25 @@ class DailyCounts(Counts):
     pass
 
 
-class ClosedCounts(TypedDict, extra_items=Never):
-    total: int
-
-
 class PlainCounts(TypedDict):
     total: int
 
 
-class CountsModel(pydantic.BaseModel):
-    total: int
-    counts: Counts | None = None
-
-
-@pytest.mark.parametrize(
-    ("declared", "warned_about"),
-    [
-        (Counts, "Counts"),
-        (DailyCounts, "DailyCounts"),
-        (Counts | None, "Counts"),
-        (ClosedCounts, None),
-        (PlainCounts, None),
-        (CountsModel, None),
-    ],
-)
-def test_a_typed_dict_that_loses_its_extra_items_logs_a_warning(app, caplog, declared, warned_about):
-    warn_once.cache_clear()
-
+@pytest.mark.parametrize("declared", [Counts, DailyCounts, Counts | None, PlainCounts])
+def test_a_typed_dict_keeps_its_other_keys(app, declared):
     @app.task
     def report(counts: declared):
-        return dict(counts)["total"]
+        return counts
 
-    assert run(app, report, {"total": 3}) == 3
-    names = [message.split()[2] for message in caplog.messages if "extra_items" in message]
-    assert names == ([warned_about] if warned_about else [])
+    assert run(app, report, {"total": 3, "late": 1}) == {"total": 3, "late": 1}
+
+
+def test_the_extra_items_of_a_typed_dict_are_validated(app):
+    @app.task
+    def report(counts: Counts): ...
+
+    with pytest.raises(rota.PayloadError, match="Expected `int`, got `str`"):
+        report.new({"total": 3, "late": "one"})
 
 
 def test_only_the_given_arguments_are_stored_by_name(app):
@@ -170,16 +154,18 @@ def echo_task(app, annotation):
 @pytest.mark.parametrize(
     ("annotation", "sent", "received"),
     [
-        (str | Path, Path("a/b"), "a/b"),
+        (str | Path, Path("a/b"), Path("a/b")),
         (Path | str, "http://a/", "http://a/"),
         (str | Path | None, None, None),
-        (UUID | str, UUID(int=1), str(UUID(int=1))),
+        (UUID | str, UUID(int=1), UUID(int=1)),
         (Size | Box, Box(1, 2, 3), Box(1, 2, 3)),
         (Box | Size, Size(1), Size(1)),
         (Size | Order | int, Order(number=1, placed_at=NOON), Order(number=1, placed_at=NOON)),
         (list[Size] | list[Box], [Box(1, 2, 3)], [Box(1, 2, 3)]),
         (list[Size] | list[Box], [], []),
         (bytes, b"abcd", b"abcd"),
+        (str | bytes, b"abcd", b"abcd"),
+        (Size | Screen, Screen(1), Screen(1)),
     ],
 )
 def test_arguments_and_results_may_be_unions_of_similar_types(app, annotation, sent, received):
@@ -195,8 +181,8 @@ def test_arguments_and_results_may_be_unions_of_similar_types(app, annotation, s
     [
         (str | Path, 1, "value: Expected `str`, got `int`"),
         (Size | Box, {"width": "1"}, r"value: \$.width: Expected `int`, got `str`"),
-        (Size | Screen, Screen(1), "fits Size and Screen equally well"),
-        (str | bytes, b"abcd", "value is of type bytes and would arrive as str"),
+        (Size | Screen, {"width": 1}, "fits Size and Screen equally well"),
+        (str, b"abcd", "value is binary"),
         (bytes, "abcd", "value: Expected `bytes`, got `str`"),
     ],
 )
@@ -293,21 +279,13 @@ def test_the_error_for_a_wrong_key_names_the_dictionary(app):
     assert caught.value.path == "$.rows"
 
 
-def test_a_parameter_without_annotation_takes_only_json_values(app):
+def test_a_parameter_without_annotation_gets_its_value_as_it_was_sent(app):
     @app.task
     def loose(value=None, *rest):
-        return value
+        return value, rest
 
-    assert run(app, loose, {"a": (1, None, 2.5)}) == {"a": [1, None, 2.5]}
-    for args, path in [
-        ((NOON,), "value"),
-        (({"a": [Size(1)]},), "value.a[0]"),
-        (({1: 2},), "value"),
-        ((1, NOON), "rest[0]"),
-    ]:
-        with pytest.raises(rota.PayloadError, match="annotate the parameter") as caught:
-            loose.new(*args)
-        assert caught.value.path == f"$.{path}"
+    for value in ({"a": (1, None, 2.5)}, NOON, {"a": [Size(1)]}, {1: 2}):
+        assert run(app, loose, value, value) == (value, (value,))
 
 
 def test_a_keyword_argument_cannot_take_the_field_of_a_positional_one(app):
@@ -352,12 +330,20 @@ def test_a_stored_payload_that_does_not_fit_fails_without_a_retry(app, payload, 
     assert reason in ran.reason
 
 
+def test_an_unknown_name_in_an_annotation_counts_as_any(app):
+    @app.task
+    def early(size: "Missing", sizes: "tuple[Size, Missing]"):  # noqa: F821
+        return size, sizes
+
+    assert run(app, early, NOON, [{"width": 1}, NOON]) == (NOON, (Size(1), NOON))
+
+
 def test_an_unusable_annotation_is_reported_by_the_enqueue_and_by_the_worker(app):
     @app.task
-    def early(size: "Missing"): ...  # noqa: F821
+    def early(size: Annotated[str, msgspec.Meta(gt=1)]): ...
 
     for use in (lambda: early.new(1), lambda: app._handlers):
-        with pytest.raises(rota.SettingsError, match=r"parameter 'size' of task 'early'.*'Missing' is not defined"):
+        with pytest.raises(rota.SettingsError, match=r"parameter 'size' of task 'early' cannot be used"):
             use()
 
 
@@ -526,7 +512,7 @@ async def test_a_result_has_the_return_type_of_the_task(app):
         await queue.drain()
         assert await app.result(jobs[0]) == await app.result(jobs[0].id) == [Size(2)]
         assert app.sync.result(jobs[1]) == Order(number=1, placed_at=NOON)
-        assert await app.result(jobs[2]) == {"width": 1, "height": 1}
+        assert await app.result(jobs[2]) == Size(1)
     assert jobs[0] == rota.Enqueued(jobs[0].id, True) == pickle.loads(pickle.dumps(jobs[0]))
 
 

@@ -1,5 +1,6 @@
 """The jobs, payloads and limits that a person may enter by hand."""
 
+import inspect
 from dataclasses import dataclass
 from typing import Any
 
@@ -8,6 +9,7 @@ import pytest
 from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.queue.admin.manual import NumbersTooLarge, check_kind, check_limits, is_ordinary, payload_text
 from rota.queue.limits import FLEET_LIMIT_MAX, Override, Rate
+from rota.worker.handlers.task_arguments import Arguments
 from tests.unit.queue.stored_job import job_row
 
 
@@ -99,3 +101,14 @@ def test_a_payload_must_fit_the_type_of_the_task():
     with pytest.raises(PayloadError) as caught:
         payload_text(b'{"number": "7"}', Order)
     assert caught.value.path == "$.number"
+
+
+def test_a_key_that_the_declared_class_lacks_is_refused():
+    def ship(orders: list[Order]): ...
+
+    of_task = Arguments(ship, inspect.signature(ship), kind="ship")
+    for payload_type in (dict[str, list[Order]], of_task):
+        assert payload_text(b'{"orders":[{"number":1}]}', payload_type) == '{"orders":[{"number":1}]}'
+        with pytest.raises(PayloadError, match="is not a field of the declared class") as refused:
+            payload_text(b'{"orders":[{"number":1,"nmber":2}]}', payload_type)
+        assert refused.value.path == "$.orders[0].nmber"

@@ -2,30 +2,20 @@
 
 import functools
 import inspect
-from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import date
 from types import NoneType
-from typing import Annotated, Any, Literal, NamedTuple, NewType, TypedDict, TypeVar
+from typing import Annotated, Any, Literal, NamedTuple, NewType, TypeVar
 
 import pytest
 
 from rota.queue.payloads import annotations
+from rota.queue.payloads.plans import plan_of
 
 
 class Point(NamedTuple):
     x: int
     label: str
-
-
-class Options(TypedDict):
-    day: date
-
-
-@dataclass
-class Tree:
-    options: Options
-    children: "list[Tree]"
 
 
 @dataclass
@@ -55,48 +45,8 @@ def test_members_keep_their_metadata():
     assert annotations.members(list[int | str]) == [list[int | str]]
 
 
-@pytest.mark.parametrize(
-    ("declared", "value", "allowed"),
-    [([Any], 1, True), ([str, int], True, True), ([list[int]], ["a"], True), ([datetime], date.min, False)],
-)
-def test_a_value_is_allowed_by_its_class_or_a_base(declared, value, allowed):
-    assert annotations.allows(declared, value) is allowed
-
-
-@pytest.mark.parametrize(
-    ("annotation", "items"),
-    [
-        (list[int] | Sequence[str], [int, str]),
-        (tuple[int, ...], [int]),
-        (Point, [int, str]),
-        (list[int] | set, [int, Any]),
-        (dict[str, int], [Any]),
-        (str | list[int], [int]),
-    ],
-)
-def test_the_items_of_all_collections_are_declared(annotation, items):
-    assert annotations.of_items([annotation]) == items
-
-
-@pytest.mark.parametrize(
-    ("annotation", "entries"),
-    [(dict[int, str] | dict, ([int, Any], [str, Any])), (Options, ([Any], [Any])), (list[int], ([Any], [Any]))],
-)
-def test_the_entries_of_all_mappings_are_declared(annotation, entries):
-    assert annotations.of_entries([annotation]) == entries
-
-
-def test_a_typed_dict_is_found_in_a_union_but_not_among_items():
-    assert annotations.typed_dict_in([dict | Options]) is Options
-    assert annotations.typed_dict_in([list[Options]]) is None
-
-
-def test_fields_that_cannot_be_resolved_are_unknown():
-    assert annotations.of_fields(Unresolved) == {}
-
-
-def test_classes_are_found_through_items_and_fields_of_a_recursive_type():
-    assert annotations.classes_in(Tree | None) == {Tree, Options, date, list, NoneType}
+def test_a_field_that_cannot_be_resolved_takes_any_value():
+    assert plan_of(Unresolved).fields["value"].is_any
 
 
 def test_an_annotation_is_resolved_in_the_globals_and_the_closure_of_a_wrapped_function():
@@ -112,8 +62,8 @@ def test_an_annotation_is_resolved_in_the_globals_and_the_closure_of_a_wrapped_f
     assert annotations.resolve("dict[date, Local]", function=functools.partial(work)) == dict[date, Local]
     assert annotations.resolve("Point", function=Worker()) is Point
     assert annotations.resolve(inspect.Parameter.empty, function=work) is Any
-    with pytest.raises(NameError):
-        annotations.resolve("Missing", function=work)
+    assert plan_of(annotations.resolve("Missing", function=work)).is_any
+    assert plan_of(annotations.resolve("dict[date, Missing]", function=work)).keys.cls is date
 
 
 def test_an_annotation_that_cannot_be_hashed_is_not_cached():

@@ -4,8 +4,10 @@ import json
 
 import pytest
 
-from rota.queue.payloads.dict_order import in_order, note_on_json, note_on_keys, text_in_order
-from rota.queue.payloads.note import DEPTH_MAX, NO_NOTE, Note
+from rota.queue.payloads.dict_order import in_order, note_on_keys, text_in_order
+from rota.queue.payloads.note import NO_NOTE, Note
+from rota.queue.payloads.noted import note_of
+from rota.queue.payloads.writer import write_result
 
 B_FIRST = Note(order=("b", "a"))
 MANY = tuple(map(str, range(60)))
@@ -22,15 +24,9 @@ def test_any_other_order_is_noted(keys):
 
 
 def test_nested_objects_are_noted_at_their_key_or_index():
-    note = note_on_json({"rows": [1, {"b": 1, "a": 2}], "id": 1})
+    note = note_of(write_result({"rows": [1, {"b": 1, "a": 2}], "id": 1}))
     assert note == Note(order=("rows", "id"), parts={"rows": Note(parts={"1": B_FIRST})})
-    assert note_on_json("ba") is NO_NOTE
-
-
-def test_parts_below_the_depth_limit_get_no_note():
-    value = [{"b": 1, "a": 2}]
-    assert note_on_json(value, DEPTH_MAX) == Note(parts={"0": B_FIRST})
-    assert note_on_json(value, DEPTH_MAX + 1) is NO_NOTE
+    assert note_of(write_result("ba")) is NO_NOTE
 
 
 @pytest.mark.parametrize(

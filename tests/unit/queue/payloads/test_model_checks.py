@@ -123,13 +123,20 @@ class Discount:
         self.rate = from_percent(self.rate)
 
 
-@pytest.mark.parametrize("cls", [Discount, model(rate=Annotated[float, AfterValidator(from_percent)])])
-def test_a_record_whose_validator_refuses_its_own_result_is_sent_as_a_dict(cls):
+def test_a_dataclass_whose_hook_refuses_its_own_result_arrives():
+    assert signal(Discount, Discount(rate=5))[0].rate == signal(Discount, {"rate": 5})[0].rate == 0.05
+
+
+def test_a_model_whose_validator_refuses_its_own_result_is_sent_as_a_dict():
+    cls = model(rate=Annotated[float, AfterValidator(from_percent)])
     with pytest.raises(rota.SignalRefused, match="send the input of the class as a dict"):
         encode_message("it", cls(rate=5), None)
     assert signal(cls, {"rate": 5})[0].rate == 0.05
 
 
-def test_a_model_that_is_serialized_for_another_reader_is_sent():
+def test_a_model_that_is_serialized_for_another_reader_is_sent_as_a_dict():
     cls = model(day=Annotated[date, PlainSerializer(lambda day: f"{day:%d.%m.}")])
-    assert encode_signal("it", cls(day=date(2026, 12, 31))) == '{"day":"31.12."}'
+    value = cls(day=date(2026, 12, 31))
+    with pytest.raises(rota.SignalRefused, match=r"would not arrive unchanged: \$"):
+        encode_signal("it", value)
+    assert encode_signal("it", value.model_dump()) == '{"day":"31.12."}'

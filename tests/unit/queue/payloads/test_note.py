@@ -10,7 +10,8 @@ A, B = Note(type="shop:A"), Note(type="shop:B")
 
 
 def test_a_note_is_stored_with_short_names_and_without_defaults():
-    note = Note(("b", "a"), {"a": A}, B, "shop:C", "UTC", {"r": 1}, {"c": 2}, {"u": 3}, {"a": None}, True, checksum=4)
+    of_fields = {"rules": {"r": 1}, "changed": {"c": 2}, "unset": {"u": 3}, "attributes": {"a": None}}
+    note = Note(("b", "a"), {"a": A}, B, "shop:C", zone="UTC", lacks_hooks=True, checksum=4, **of_fields)
     text = (
         '{"o":["b","a"],"p":{"a":{"t":"shop:A"}},"e":{"t":"shop:B"},"t":"shop:C","z":"UTC",'
         '"r":{"r":1},"c":{"c":2},"u":{"u":3},"a":{"a":null},"n":true,"checksum":4}'
@@ -37,7 +38,7 @@ def test_a_part_has_its_own_note_or_the_common_one():
     ],
 )
 def test_items_share_a_note_if_more_than_half_of_them_have_it(notes, expected):
-    assert note_on_parts(NO_NOTE, [0] * len(notes), notes) == expected
+    assert note_on_parts(NO_NOTE, map(str, range(len(notes))), notes) == expected
 
 
 def test_the_note_on_an_object_keeps_its_order():

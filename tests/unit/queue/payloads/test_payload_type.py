@@ -175,10 +175,9 @@ LOGIN = Login(token="hunter2")
         (Loose, Loose(value=float("nan")), "$.value", "changes when"),
         (Private, with_user(), "$._user", "is a private attribute"),
         (Size, Size("3"), "$.width", "does not fit the task's type: Expected `int`, got `str`."),
-        (Event, Event({"at": NOON}), "$.data.at", "is of type datetime and would arrive as str"),
-        (Event, Event({1: "a"}), "$.data", "has a key of type int"),
+        (Size, {"width": 1, "unknown": 2}, "$.unknown", "is not a field of the declared class"),
         (Any, {"a": {1: "x", "1": "y"}}, "$.a", "has keys that become the same string"),
-        (str, b"abc", "$", "changes when"),
+        (str, b"abc", "$", "is binary"),
     ],
 )
 def test_a_payload_that_would_change_is_refused_with_its_path(annotation, value, path, reason):
@@ -207,6 +206,9 @@ def test_a_payload_that_would_change_is_refused_with_its_path(annotation, value,
         (Strict, Strict()),
         (Hidden, Hidden()),
         (Point, Point(1.0, 2.0)),
+        (dict[str, Any], {"at": NOON}),
+        (Any, {1: (ID, Path("a"))}),
+        *[(Any, record) for record in (Size("3"), Doubled(cents=1), Strict(), Loose(value=ID))],
         *[(annotation, falsy) for falsy in (0, 0.0, False, "", [], {}) for annotation in (Any, type(falsy) | None)],
     ],
 )
@@ -218,20 +220,14 @@ def test_a_payload_arrives_with_its_value_and_type(annotation, value):
 @pytest.mark.parametrize(
     ("annotation", "value", "expected"),
     [
-        (Size, {"width": 1, "unknown": 2}, Size(1)),
+        (Size, {"width": 1}, Size(1)),
         (Size, {"width": 1, "tags": ("a",)}, Size(1, ["a"])),
         (Doubled, {"cents": 1}, Doubled(cents=1)),
         (Doubled, Doubled(cents=1), Doubled(cents=1)),
         (Prefixed, Prefixed("a"), Prefixed("a")),
         (Size, Cube(1), Cube(1)),
         (dict, Size(1), {"width": 1, "tags": []}),
-        (Row, {"id": ID, "unknown": 1}, {"id": str(ID)}),
-        (dict[str, Any], {"at": NOON}, {"at": "2026-01-02T12:00:00Z"}),
-        (Any, {1: (ID, Path("a"))}, {"1": [str(ID), "a"]}),
-        (Any, Size("3"), {"width": "3", "tags": []}),
-        (Any, Doubled(cents=1), {"cents": 2}),
-        (Any, Strict(), {"count": 1, "double": 2}),
-        (Any, Loose(value=ID), {"value": str(ID)}),
+        (Row, {"id": ID, "unknown": 1}, {"id": str(ID), "unknown": 1}),
         (Any, {SafeString("k"): [lazystr("v"), Cents(1), Ratio(0.5), None]}, {"k": ["v", 1, 0.5, None]}),
         (Loose, Loose(value=lazystr("v")), Loose(value="v")),
         (ByValue, ByValue(), ByValue(level="high")),
@@ -268,6 +264,11 @@ def test_a_payload_is_converted_to_the_handlers_type(annotation, value, expected
 def test_a_field_is_converted_to_its_declared_type(annotation, value, expected):
     cls = box(annotation)
     assert received(cls, cls(value)).value == expected
+
+
+@pytest.mark.parametrize("data", [{"at": NOON}, {1: "a"}])
+def test_a_field_that_is_not_compared_is_restored(data):
+    assert received(Event, Event(data)).data == data
 
 
 def test_private_attribute_without_data_is_ignored():
@@ -351,7 +352,7 @@ def test_deeply_nested_value_gets_a_short_error(what, make):
 
 
 def test_a_value_at_the_depth_limit_is_accepted():
-    assert app_for(Any).new("work", nested(500, lambda inner: (inner,))).payload.count("[") == 500
+    assert app_for(Any).new("work", nested(500)).payload.count("[") == 500
 
 
 def test_deeply_nested_stored_payload_gets_a_short_error():

@@ -11,6 +11,7 @@ import pytest
 from pydantic import AfterValidator, BaseModel, Field, field_validator
 
 from rota.queue.payloads import records
+from rota.queue.payloads.plans import plan_of
 
 
 @dataclasses.dataclass
@@ -74,7 +75,7 @@ def test_fields_are_required_or_generated_in_every_library(cls):
 
 def test_a_field_outside_the_constructor_is_not_required():
     length = records.fields(Hooked)["length"]
-    assert not length.is_parameter and not length.is_required
+    assert length.parameter is None and not length.is_required
 
 
 @pytest.mark.parametrize(
@@ -89,14 +90,14 @@ def test_a_field_outside_the_constructor_is_not_required():
     ],
 )
 def test_validators_hooks_and_varying_defaults_are_code(annotation, expected):
-    assert records.runs_code(annotation) is expected
+    assert plan_of(annotation).runs_code is expected
 
 
 @pytest.mark.parametrize(
     ("cls", "names"), [(Data, set()), (Hooked, {"name", "length"}), (Validated, {"annotated", "decorated", "nested"})]
 )
 def test_a_hook_may_convert_any_field_and_a_validator_only_its_own(cls, names):
-    assert records.convertible_fields(cls) == names
+    assert plan_of(cls).converted_fields == names
 
 
 def test_the_checksum_of_rules_covers_sorted_names_and_constraints():

@@ -31,29 +31,25 @@ async def reasons(app, flow):
 
 
 @pytest.mark.parametrize(
-    ("value", "declared", "lost"),
+    ("value", "declared"),
     [
-        (Decimal("12.50"), None, "Decimal result"),
-        (NOW, None, "datetime result"),
-        ({"id": uuid4()}, dict, "UUID at $.id"),
-        ([{"at": NOW}], None, "datetime at $[*].at"),
-        (Price(Decimal(1), {}), None, "Decimal at $.amount"),
-        (Price(Decimal(1), {"tax": Decimal(2)}), Price, "Decimal at $.extra.tax"),
-        (Price(Decimal(1), {}), Price, None),
-        (Decimal("12.50"), Decimal, None),
-        (Decimal("12.50"), str, None),
-        ({"pair": (1, "a")}, None, None),
+        (Decimal("12.50"), None),
+        ({"id": uuid4()}, dict),
+        ([{"at": NOW}], None),
+        (Price(Decimal(1), {}), None),
+        (Price(Decimal(1), {"tax": Decimal(2)}), Price),
+        ({"pair": (1, "a")}, None),
     ],
 )
-async def test_a_result_that_loses_its_type(value, declared, lost):
+async def test_a_result_keeps_its_type_without_a_warning(value, declared):
     app = rota.App()
 
     @app.job
     async def flow(ctx):
         for name in "ab":
-            await ctx.step(name, lambda: value, type=declared)
+            assert await ctx.step(name, lambda: value, type=declared) == value
 
-    assert [f"{lost} as str" in reason for reason in await reasons(app, flow)] == ([True] if lost else [])
+    assert await reasons(app, flow) == []
 
 
 async def test_only_a_repeated_enqueue_without_a_key_warns():

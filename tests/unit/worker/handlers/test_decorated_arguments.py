@@ -2,7 +2,9 @@
 
 import inspect
 from datetime import date
+from typing import Annotated
 
+import msgspec
 import pytest
 
 from rota.errors import PayloadError, SettingsError
@@ -76,7 +78,7 @@ def test_a_call_that_fits_only_the_function_is_accepted():
 
 
 def test_the_annotation_of_a_value_that_a_decorator_provides_need_not_be_usable():
-    def save(user_id: int, session: "Session"): ...  # noqa: F821
+    def save(user_id: int, session: Annotated[str, msgspec.Meta(gt=1)]): ...
 
     assert received(decorated(save, optional={"session"}), 7) == ([7], {})
     assert received(decorated(save, converted={"session"}), 7, "main") == ([7, "main"], {})

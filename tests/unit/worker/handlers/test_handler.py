@@ -302,15 +302,10 @@ def test_a_local_class_is_resolved_through_the_handlers_closure(future: Any) -> 
     assert handler_of(handler).decode('{"width": 3}') == local(3)
 
 
-def test_a_type_that_cannot_be_resolved_is_refused(future: Any) -> None:
+def test_a_type_that_cannot_be_resolved_counts_as_any(future: Any) -> None:
     for function in (future.not_at_run_time, future.make(use=False)[0]):
-        assert refusal(function).startswith(
-            f"The payload type {inspect.signature(function).parameters['size'].annotation!r}"
-        )
-        assert refusal(function).endswith(
-            "Define or import it at the top of the module, or pass payload=… to @app.job."
-        )
-        assert handler_of(function, payload_type=dict).decode('{"a": 1}') == {"a": 1}
+        assert handler_of(function).decode('{"a": 1}') == {"a": 1}
+        assert handler_of(function, payload_type=Size).decode('{"width": 1}') == Size(1)
 
 
 def test_a_local_class_works_as_a_direct_annotation() -> None:
@@ -362,7 +357,7 @@ def test_a_payload_error_names_the_path_of_the_bad_value() -> None:
 
 
 def test_a_type_that_cannot_be_decoded_from_json_is_refused() -> None:
-    def resize(ctx: Any, payload: list[complex | Callable[[], None]]) -> None: ...
+    def resize(ctx: Any, payload: Annotated[str, msgspec.Meta(gt=1)]) -> None: ...
 
     assert refusal(resize).startswith("The payload type of task 'resize' cannot be read from JSON: ")
 

@@ -3,8 +3,8 @@
 import inspect
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
+import msgspec
 import pytest
 
 from rota.errors import PayloadError, SettingsError
@@ -54,7 +54,7 @@ def test_the_stored_text_of_an_argument(annotation, value, text):
     assert Argument(annotation).encode(value) == text
 
 
-@pytest.mark.parametrize(("annotation", "value"), [(Any, A), (Any, b"hi"), (int, A), (int, True), (list[int], ["7"])])
+@pytest.mark.parametrize(("annotation", "value"), [(str, b"hi"), (int, A), (int, True), (list[int], ["7"])])
 def test_a_value_that_would_arrive_as_something_else_is_refused(annotation, value):
     with pytest.raises(PayloadError):
         Argument(annotation).encode(value)
@@ -120,8 +120,8 @@ def test_a_follow_up_leaves_the_argument_batch_to_rota():
 
 
 def test_an_annotation_is_resolved_on_first_use():
-    def late(order: "Undefined"): ...  # noqa: F821
+    def late(order: Annotated[str, msgspec.Meta(gt=1)]): ...
 
     payload_type = arguments(late)
-    with pytest.raises(SettingsError, match=r"parameter 'order' of task 'work'.* Define or import the type"):
+    with pytest.raises(SettingsError, match=r"parameter 'order' of task 'work' cannot be used"):
         payload_type.decoder()
