@@ -125,9 +125,14 @@ async def test_a_password_function_gets_its_arguments(load):
     assert await password_function._call("hinted:password", program.password, {"user": "a", "host": "b"}) == "A"
 
 
-def test_a_payload_type_that_is_needed_is_named(load):
+def test_a_payload_type_that_is_not_defined_counts_as_any(load):
     program = load("@app.job\ndef work(ctx, payload: HINT): pass")
-    with pytest.raises(rota.SettingsError, match="payload type 'Missing' of task 'work' cannot be resolved"):
+    assert program.app._handlers["work"].decode('{"a": 1}') == {"a": 1}
+
+
+def test_a_payload_type_that_cannot_be_evaluated_is_named(load):
+    program = load("@app.job\ndef work(ctx, payload: HINT): pass", "'list[int'")
+    with pytest.raises(rota.SettingsError, match="of task 'work' cannot be evaluated"):
         _ = program.app._handlers
 
 
