@@ -2,13 +2,13 @@
 
 import inspect
 import json
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 import pytest
 
 from rota import KeyLimit, Rate
-from rota.queue.arguments.metadata import metadata_of
+from rota.queue.arguments.metadata import metadata_of, sent_metadata
 from rota.queue.job import Outcome, State
 from rota.queue.new_job import build_job
 from rota.queue.periodic import Declared, reconcile
@@ -54,6 +54,24 @@ async def complete(queue, run):
 
 def due_at(run):
     return datetime.fromisoformat(metadata_of(run.trace)["schedule"]["due_at"])
+
+
+@dataclass
+class Owner:
+    since: datetime
+
+
+async def test_the_metadata_of_each_run_has_its_classes(queue):
+    owner = Owner(datetime(2020, 1, 1, tzinfo=UTC))
+    stored = await put(queue, metadata={"by": owner, "for": owner})
+    assert stored.metadata == dict.fromkeys(("by", "for"), {"since": "2020-01-01T00:00:00Z"})
+    due = await after(queue, 60)
+    await complete(queue, due)
+    (row,) = await call(queue, "apply", RunSchedule("", "s"))
+    for run in (due, await queue.row(row.run.id)):
+        metadata = sent_metadata(run.trace)
+        assert metadata.pop("schedule")["name"] == "s"
+        assert metadata == {"by": owner, "for": owner}
 
 
 async def test_a_run_is_enqueued_once_at_its_time_with_the_options(queue):

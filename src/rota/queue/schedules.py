@@ -17,7 +17,7 @@ from rota.formats.durations import to_seconds
 from rota.model.ids import JobId
 from rota.model.stored_options import LEFT_OUT, refused_by, with_fields
 from rota.queue import periodic
-from rota.queue.arguments.metadata import metadata_json, metadata_of
+from rota.queue.arguments.metadata import metadata_json, metadata_of, with_entry
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, as_options, given_fields
 from rota.queue.arguments.validation import is_number
 from rota.queue.conditions import KeyLimit
@@ -105,6 +105,11 @@ class Definition(Struct, frozen=True, kw_only=True):
     def key(self) -> str:
         """The open key of the runs, as in the SQL function `schedule_key`."""
         return f"schedule:{len(self.tenant)}:{self.tenant}:{self.name}"
+
+    @property
+    def trace(self) -> str:
+        """The metadata in the form of a job's `trace`."""
+        return f"\n{self.metadata}"
 
     def timing(self) -> Every | Cron:
         """Returns the interval or the cron expression. Raises `EnqueueError` if it is invalid."""
@@ -284,7 +289,7 @@ def describe(row: ScheduleRow) -> Schedule:
     values.update(
         tenant=row.tenant or None,
         payload=_decoded(row.payload),
-        metadata=_decoded(row.metadata) or {},
+        metadata=metadata_of(row.trace),
         next_run_at=next_run_at,
         last_run_at=last_run_at and last_run_at.astimezone(UTC),
     )
@@ -317,9 +322,12 @@ def run_of(row: ScheduleRow, due_at: datetime) -> NewJob:
         tenant=row.tenant or None,
         dedupe=open_key(row.key),
         expires=periodic.deadline(due_at, row.expires_s),
-        metadata={**msgspec.json.decode(row.metadata), "schedule": {"name": row.name, "due_at": due_at.isoformat()}},
+        metadata=None,
     )
-    return structs.replace(build_job(row.kind, **options), payload=row.payload, _payload_notes=row.payload_notes)
+    trace = with_entry(row.trace, "schedule", {"name": row.name, "due_at": due_at.isoformat()})
+    return structs.replace(
+        build_job(row.kind, **options), trace=trace, payload=row.payload, _payload_notes=row.payload_notes
+    )
 
 
 def _timing(name: str, cron: Any, tz: Any, every_s: Any) -> Every | Cron:

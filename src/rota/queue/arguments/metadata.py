@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from rota.errors import EnqueueError
 from rota.queue.payloads.codec import check_size, encode
@@ -81,6 +82,9 @@ def with_metadata(trace: str | None, metadata: object) -> str | None:
         raise EnqueueError(f"The metadata has the key {_NOTES!r}, which Rota sets. Rename it.")
     text = write(dict(metadata), ANY, SIGNAL, what="metadata", encode=_encode)
     if (note := note_of(text)).is_new:
+        if note.each is not None:
+            # It must not apply to the entries that Rota adds later.
+            note = replace(note, each=None, parts={key: note.part(key) for key in _read(str(text))})
         text = f'{text[:-1]},"{_NOTES}":{msgspec.json.encode(note).decode()}}}'
         check_size(text, what="metadata with the notes on its types", bytes_max=METADATA_BYTES_MAX, as_text=True)
     return f"{context or ''}\n{text}"
@@ -88,7 +92,12 @@ def with_metadata(trace: str | None, metadata: object) -> str | None:
 
 def as_revoked(trace: str | None) -> str:
     """Returns a job's `trace` with `REVOKED` in its metadata."""
-    return f"{trace_context_of(trace) or ''}\n{msgspec.json.encode(_stored(trace) | {REVOKED: True}).decode()}"
+    return with_entry(trace, REVOKED, True)
+
+
+def with_entry(trace: str | None, key: str, value: Any) -> str:
+    """Returns a job's `trace` with a JSON value of Rota's own in its metadata, whose notes stay."""
+    return f"{trace_context_of(trace) or ''}\n{msgspec.json.encode(_stored(trace) | {key: value}).decode()}"
 
 
 def with_trace_context(trace: str | None, context: str) -> str:
