@@ -32,6 +32,27 @@ async def main():
 with freezegun.freeze_time("2020-02-03"):
     asyncio.run(main())
 """
+IMPORTED_FROZEN = """
+import dataclasses, sys, freezegun
+
+with freezegun.freeze_time("2020-02-03"):
+    from datetime import UTC, date, datetime
+    import rota
+
+    app = rota.App(dsn=sys.argv[1])
+
+    @dataclasses.dataclass
+    class Visit:
+        at: datetime
+
+    @app.task
+    def remind(visit: Visit, day): ...
+
+    job = remind.enqueue(Visit(datetime.now(UTC)), date.today())
+    app.sync.cancel(job)
+    app.sync.jobs.retry(ids=[job.id])
+    print(app.sync.status(job).state, app.sync.schedules.set("daily", "other", every_s=60).name)
+"""
 CELL = """
 @app.cron("0 3 * * *")
 @app.task
@@ -51,6 +72,10 @@ def output_of(program, *arguments):
 @pytest.mark.soak
 def test_a_real_worker_is_drained_under_freezegun(migrated_dsn):
     assert output_of(FROZEN, migrated_dsn) == ["3"]
+
+
+def test_a_program_that_is_imported_under_freezegun_sends_times_and_reads_them(migrated_dsn):
+    assert output_of(IMPORTED_FROZEN, migrated_dsn) == ["queued", "daily"]
 
 
 @pytest.mark.soak

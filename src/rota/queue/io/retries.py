@@ -14,6 +14,7 @@ from msgspec import structs
 from rota.model.ids import JobId
 from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retries
 from rota.queue.job import RetryOutcome
+from rota.queue.payloads.scalars import from_json
 
 ATTEMPTS_MAX: Final = 3
 """How often a job is planned. It needs another plan if it has changed in between, or has lost the race for its key."""
@@ -37,7 +38,8 @@ async def read_plans(
 ) -> dict[JobId, RetryPlan]:
     """Plans the retry of those jobs that exist. `dependents` says which of them have only ended with another job."""
     rows = await fetch("retry_facts.sql", [*map(str, ids)], choice.from_step, now)
-    jobs = [msgspec.json.decode(row["facts"], type=RetryFacts) for row in rows]
+    # The hook reads the subclass that freezegun puts in place of `datetime`.
+    jobs = [msgspec.json.decode(row["facts"], type=RetryFacts, dec_hook=from_json) for row in rows]
     return plan_retries(jobs, choice, dependents=set(dependents))
 
 

@@ -15,6 +15,7 @@ from rota.io.postgres.statements import Statements
 from rota.queue.io.enqueue import enqueue_many
 from rota.queue.job import State
 from rota.queue.payloads.codec import cut_text
+from rota.queue.payloads.scalars import from_json
 from rota.queue.schedules import (
     DeleteSchedule,
     GetSchedule,
@@ -56,7 +57,8 @@ def schedule_statement(request: ScheduleRequest, *, now: datetime | None = None)
 
 def schedule_rows(rows: Sequence[Any]) -> list[ScheduleRow]:
     """Converts the result of such a statement."""
-    return [msgspec.json.decode(row["schedule"], type=ScheduleRow) for row in rows]
+    # The hook reads the subclass that freezegun puts in place of `datetime`.
+    return [msgspec.json.decode(row["schedule"], type=ScheduleRow, dec_hook=from_json) for row in rows]
 
 
 class SqlSchedules:

@@ -11,7 +11,7 @@ import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import date, datetime, time, timedelta
+from datetime import time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import Path, PurePosixPath, PureWindowsPath
@@ -22,9 +22,10 @@ from weakref import WeakValueDictionary
 from rota.queue.payloads import annotations, records
 from rota.queue.payloads.decoders import Unfit
 from rota.queue.payloads.plans import Plan
+from rota.queue.payloads.scalars import DATES
 
 _CONTAINERS: Final = (list, tuple, set, frozenset, deque, dict, frozendict, OrderedDict, Counter, defaultdict)
-_SCALARS: Final = (str, int, float, bytes, bytearray, Decimal, UUID, date, datetime, time, timedelta)
+_SCALARS: Final = (str, int, float, bytes, bytearray, Decimal, UUID, *DATES, time, timedelta)
 STANDARD_KINDS: Final[dict[str, Any]] = {
     "Path": type(Path()),
     **{cls.__name__: cls for cls in (*_CONTAINERS, *_SCALARS, PurePosixPath, PureWindowsPath)},

@@ -12,7 +12,9 @@ from uuid import UUID
 import msgspec
 
 ATOMS: Final = frozenset({str, int, float, bool, type(None)})
-STANDARD: Final = (int, float, bytes, Decimal, UUID, date, datetime, time, timedelta, type(Path()))
+DATES: Final = tuple(cls for cls in datetime.__mro__ if cls.__module__ == "datetime")
+"""`datetime` and `date`. If freezegun is active when this module is imported, those names are its subclasses."""
+STANDARD: Final = (int, float, bytes, Decimal, UUID, *DATES, time, timedelta, type(Path()))
 """The classes that a note can name without an annotation, or for a constrained type such as `FutureDatetime`."""
 
 
@@ -43,8 +45,8 @@ _COPY_AS: Final[Mapping[type, Callable[[Any, Any], Any]]] = {
     float: _call,
     bytes: _call,
     Decimal: _call,
-    datetime: _datetime,
-    date: _date,
+    DATES[0]: _datetime,
+    DATES[1]: _date,
     time: _time,
     timedelta: _timedelta,
 }

@@ -22,6 +22,7 @@ from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, JobRow, State
 from rota.queue.payloads.noted import json_values, noted
+from rota.queue.payloads.scalars import from_json
 
 _STATUS: Final = {
     State.QUEUED: TaskResultStatus.READY,
@@ -103,7 +104,8 @@ def _errors(tries: Sequence[Try]) -> list[Any]:
 def stored_result(route: Route, job: JobRow, tries: Sequence[Try]) -> Any:
     """Returns the `TaskResult` of a stored job."""
     try:
-        arguments = msgspec.json.decode(job.payload or "{}", type=Arguments)
+        # The hook reads the subclass that freezegun puts in place of `datetime`.
+        arguments = msgspec.json.decode(job.payload or "{}", type=Arguments, dec_hook=from_json)
     except msgspec.ValidationError:
         # Another program enqueued this payload. The job fails, and its error describes the payload.
         arguments = Arguments()
