@@ -10,6 +10,8 @@ from typing import Any, Final
 import django
 from django.conf import settings
 
+from rota.queue.payloads.scalars import to_builtin
+
 _IS_BACKPORT: Final = django.VERSION < (6,) or any(
     name.partition(".")[0] == "django_tasks" for name in settings.INSTALLED_APPS
 )
@@ -28,7 +30,6 @@ import_module(f"{_PACKAGE}.checks")
 
 signals: Any = import_module(f"{_PACKAGE}.signals")
 task_backends: Any = import_module(_PACKAGE).task_backends
-normalize_json: Any = _base.normalize_json
 BaseTaskBackend: Any = import_module(f"{_PACKAGE}.backends.base").BaseTaskBackend
 Task: Any = _base.Task
 TaskContext: Any = _base.TaskContext
@@ -40,3 +41,14 @@ TaskResultDoesNotExist: Any = _exceptions.TaskResultDoesNotExist
 
 PRIORITY_MIN: Final[int] = _base.TASK_MIN_PRIORITY
 PRIORITY_MAX: Final[int] = _base.TASK_MAX_PRIORITY
+
+
+def normalize_json(value: Any) -> Any:
+    """Like Django's function. A member of `TextChoices` also becomes its value, as in any backend that stores JSON."""
+    return _plain(_base.normalize_json(value))
+
+
+def _plain(value: Any) -> Any:
+    if type(value) is dict:
+        return {to_builtin(key): _plain(item) for key, item in value.items()}
+    return list(map(_plain, value)) if type(value) is list else to_builtin(value)

@@ -6,6 +6,7 @@ from unittest import TestCase
 
 from asgiref.sync import async_to_sync
 from billing.tasks import charge, count_signals
+from django.db.models import TextChoices
 from django.utils import timezone
 from store import reports, tasks, urls
 from store.interface import default_task_backend, task_backends
@@ -92,6 +93,10 @@ class Results(TestCase):
             [*(["started", "RUNNING", n + 1, n] for n in range(3)), ["finished", "SUCCESSFUL", 3, 2]],
         )
 
+    def test_a_choice_arrives_as_its_value(self):
+        result = finished(tasks.add.enqueue([TextChoices("Size", "SMALL").SMALL], []))
+        self.assertIs(type(app.sync.result(result.id)[0]), str)
+
     def test_a_return_value_that_is_not_json_fails_the_task(self):
         self.assertIs(finished(tasks.return_a_set.enqueue()).errors[0].exception_class, TypeError)
 
@@ -127,7 +132,8 @@ class Results(TestCase):
         self.assertGreaterEqual(finished(tasks.add.using(run_after=at).enqueue(1)).started_at, at)
 
     def test_a_payload_of_another_form_fails_with_a_message(self):
-        job = app.sync.enqueue("store.tasks.add", {"a": 1})
+        # This program would refuse it, because it knows the task.
+        job = app.sync.enqueue(rota.NewJob("store.tasks.add", '{"a": 1}'))
         (error,) = finished(tasks.add.get_result(str(job.id))).errors
         self.assertIs(error.exception_class, rota.JobFailed)
         self.assertIn("`a`", error.traceback)
