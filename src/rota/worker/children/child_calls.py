@@ -55,6 +55,7 @@ class Report(Struct, frozen=True):
     ok: bool
     stderr: str = ""
     stderr_truncated: bool = False
+    success: bool = False  # A step stores a report and reads it as a receipt, which derives `ok` from this.
 
 
 class ExecRequest(Struct, frozen=True, tag=True):
@@ -161,7 +162,7 @@ def result_from_reply(message: ExecReply) -> Completed:
 
 
 def _report(receipt: Any) -> Report:
-    return Report(**{name: getattr(receipt, name) for name in _RECEIPT})
+    return Report(**{name: getattr(receipt, name) for name in _RECEIPT}, success=receipt.ok and receipt.exit != 0)
 
 
 def _input(stdin: Any) -> tuple[bytes | None, str | None]:

@@ -8,6 +8,9 @@ import pytest
 
 from rota.errors import ExecError, ExecFailed, ExecLost, ExecRefused, NoSlot, RotaError, SettingsError
 from rota.interfaces.commands import Call, Completed
+from rota.queue.payloads.plans import plan_of
+from rota.slots.messages import Receipt
+from rota.steps.results import decoder_of, encode_result
 from rota.worker.children import child_calls
 from rota.worker.children.child_calls import (
     ExecReply,
@@ -87,6 +90,12 @@ def test_input_that_cannot_be_sent_is_refused(stdin: Any, monkeypatch: pytest.Mo
 def test_a_reply_carries_the_output_and_the_receipt() -> None:
     done = result_from_reply(round_trip(reply_message(3, Completed(b"out", REPORT))))
     assert (done.output, done.receipt) == (b"out", REPORT)
+
+
+def test_a_step_in_the_child_keeps_a_success_whose_exit_status_is_not_zero() -> None:
+    sent = Completed(b"", Receipt(ended_by="exit", exit=1, success=True))
+    stored = encode_result("grep", result_from_reply(round_trip(reply_message(3, sent))), plan_of(Completed))
+    assert decoder_of("grep", Completed, trusts=True)(stored).receipt.ok
 
 
 @pytest.mark.parametrize(
