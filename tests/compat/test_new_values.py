@@ -8,16 +8,17 @@ from tests.integration.programs import until
 
 pytestmark = pytest.mark.ci
 
-NEW = '{"is_new":true}'
 PROGRAM = """
+    from pathlib import Path  # The last release reads a path without an annotation as a string.
+
     def saw(value):
         # The file shows what a task has got, even if its run stores nothing.
-        pathlib.Path(f"{rota.__version__} saw {value}").touch()
+        Path(f"{rota.__version__} saw {value}").touch()
         return value
 
     async def gate(name):
-        pathlib.Path(f"at {name}").touch()
-        while not pathlib.Path(name).exists():
+        Path(f"at {name}").touch()
+        while not Path(name).exists():
             await asyncio.sleep(0.02)
 
     task = app.task(max_tries=1, lease_s=3)
@@ -32,11 +33,11 @@ PROGRAM = """
 
     @task
     async def quiet(value):
-        return value
+        return Path(value)
 
     @task
     async def replay():
-        value = await rota.current().step("first", lambda: "step")
+        value = await rota.current().step("first", lambda: Path("step"))
         await rota.current().wait("go")
         return saw(value)
 
@@ -74,7 +75,7 @@ PROGRAM = """
 
     @task
     async def wait_after_gate():
-        if pathlib.Path("closed").exists():
+        if Path("closed").exists():
             await gate("open")
         return saw(await rota.current().wait("go"))
 """
@@ -91,13 +92,12 @@ def enqueue(site, task, payload="{}"):
     return str(site.sql("SELECT id FROM rota.enqueue(%s, %s)", task, payload)[0][0])
 
 
-def signal(site, job, value, notes=NEW):
-    assert site.sql("SELECT stored FROM rota.offer_signal(%s, 'go', %s, %s, NULL)", job, value, notes) == [(True,)]
+def signal(site, job, source="Path('new')"):
+    site.run(f"assert app.sync.signal('{job}', 'go', {source})")
 
 
-def send(site, job, value, notes):
-    query = "SELECT stored FROM rota.offer_message(%s, 'go', %s, %s, NULL, NULL)"
-    assert site.sql(query, job, value, notes) == [(True,)]
+def send(site, job, *sources):
+    site.run(f"for value in [{', '.join(sources)}]: assert app.sync.send('{job}', 'go', value)")
 
 
 def old_worker(site):
@@ -123,12 +123,19 @@ def results(site, *jobs):
 
 @pytest.mark.parametrize("options", [(), ("--concurrency", "1")])
 def test_it_claims_no_job_with_a_new_argument_or_metadata_and_runs_those_behind_them(site, options):
-    jobs = [enqueue(site, task, '{"value": "new"}') for task in ("echo", "limited", "echo", "echo", "echo")]
-    merged = f"\n[0,{NEW}]"
-    site.sql("UPDATE rota.open_jobs SET payload_notes = %s WHERE id = ANY (%s::uuid[])", NEW, jobs[:2])
-    site.sql("UPDATE rota.open_jobs SET payload_notes = %s WHERE id = %s", merged, jobs[2])
-    site.sql("UPDATE rota.open_jobs SET trace = %s WHERE id = %s", f'\n{{"a":1,"$notes":{NEW}}}', jobs[3])
-    site.sql("UPDATE rota.open_jobs SET trace = chr(10) || %s::jsonb WHERE id = %s", f'{{"$notes":{NEW}}}', jobs[4])
+    jobs = site.run("""
+        merging = echo.using(dedupe=rota.merge_key("key"))
+        merging.enqueue(["plain"])
+        app.sync.schedules.set("daily", echo.using(metadata={"a": Path("a")}).new("new"), every_s=86400)
+        for job in (
+            echo.enqueue(Path("new")),
+            limited.enqueue(Path("new")),
+            echo.using(metadata={"a": Path("a")}).enqueue("new"),
+            app.sync.schedules.run("daily"),
+            merging.enqueue([Path("new")]),
+        ):
+            print(job.id)
+    """).split()
     for task in ("echo", "limited") * 10:
         site.sql("""SELECT rota.enqueue(%s, '{"value": "old"}', trace => %s)""", task, '\n{"is_new":true}')
 
@@ -138,7 +145,7 @@ def test_it_claims_no_job_with_a_new_argument_or_metadata_and_runs_those_behind_
     assert (seen_by_old_workers(site), open_jobs(site)) == ({"old"}, [("queued", 0, 0)] * 5)
 
     burst(site, CURRENT)
-    assert results(site, *jobs) == [("done", "new")] * 5
+    assert results(site, *jobs) == [("done", "new")] * 4 + [("done", ["plain", "new"])]
 
 
 def test_it_reads_no_new_result_of_a_step_or_of_another_job_but_its_client_does(site):
@@ -146,10 +153,8 @@ def test_it_reads_no_new_result_of_a_step_or_of_another_job_but_its_client_does(
     burst(site, CURRENT)
     site.run("app.sync.enqueue_batch([quiet.new('member')], then=report.new().__replace__(delay_s=3600))")
     burst(site, CURRENT)
-    site.sql("UPDATE rota.steps SET result_notes = %s WHERE name = 'first'", NEW)
-    site.sql("UPDATE rota.ended_jobs SET result_notes = %s", NEW)
     ((report,),) = site.sql("UPDATE rota.open_jobs SET run_after = now() WHERE kind = 'report' RETURNING id")
-    signal(site, replay, "true", notes=None)
+    signal(site, replay, "True")
     join = enqueue(site, "join", f'{{"job_id": "{child}"}}')
 
     burst(site, LAST_RELEASE)
@@ -165,9 +170,9 @@ def test_it_claims_no_job_that_has_a_new_signal_or_message(site):
     suspended = enqueue(site, "wait")
     burst(site, LAST_RELEASE)
     early, receive = enqueue(site, "wait"), enqueue(site, "receive")
-    signal(site, suspended, '"new"')
-    signal(site, early, '"new"')
-    send(site, receive, '"new"', NEW)
+    signal(site, suspended)
+    signal(site, early)
+    send(site, receive, "Path('new')")
     burst(site, LAST_RELEASE)
     assert open_jobs(site) == [("queued", epoch, 0) for epoch in (1, 0, 0)]
 
@@ -176,9 +181,8 @@ def test_it_suspends_a_running_job_at_a_new_signal_or_message_and_discards_none(
     typed, receive = enqueue(site, "wait_for_number"), enqueue(site, "receive")
     old_worker(site)
     site.wait_until("count(*) = 2 FROM rota.open_jobs WHERE state = 'leased'")
-    signal(site, typed, '"new"')
-    for value, notes in (('"old"', None), ('"new"', NEW), ('"last"', None)):
-        send(site, receive, value, notes)
+    signal(site, typed)
+    send(site, receive, "'old'", "Path('new')", "'last'")
     (site.folder / "open").touch()
     site.wait_until("count(*) = 0 FROM rota.open_jobs WHERE state = 'leased'")
     assert (seen_by_old_workers(site), open_jobs(site)) == ({"old"}, [("queued", 1, 0)] * 2)
@@ -195,7 +199,7 @@ def test_a_new_signal_between_its_claim_and_its_first_step_call_goes_to_a_new_wo
     site.sql("UPDATE rota.open_jobs SET run_after = now()")
     old_worker(site)
     until((site.folder / "at open").exists, "the job runs")
-    signal(site, job, '"new"')
+    signal(site, job)
     (site.folder / "open").touch()
     site.wait_until("count(*) = 0 FROM rota.open_jobs WHERE state = 'leased'")
     assert (seen_by_old_workers(site), open_jobs(site)) == (set(), [("queued", 2, 0)])
@@ -209,9 +213,9 @@ def test_a_run_that_waits_in_its_memory_moves_to_a_new_worker_without_using_a_tr
     jobs = [enqueue(site, task) for task in ("wait_in_memory", "wait_beside_step", "wait_in_memory")]
     site.wait_until("count(*) = 2 FROM rota.steps WHERE name = 'go' AND watched_epoch = 1")
     site.wait_until("count(*) = 3 FROM rota.steps WHERE name = 'go'")
-    signal(site, jobs[0], '"new"')
-    signal(site, jobs[1], '"new"')
-    signal(site, jobs[2], '"old"', notes=None)
+    signal(site, jobs[0])
+    signal(site, jobs[1])
+    signal(site, jobs[2], "'old'")
     site.wait_until("count(*) = 0 FROM rota.open_jobs WHERE state = 'leased'")
     assert (seen_by_old_workers(site), open_jobs(site)) == ({"old"}, [("queued", 1, 0)] * 2)
 
