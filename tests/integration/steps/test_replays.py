@@ -12,7 +12,7 @@ def results(site, *, where="parent_id IS NULL"):
 
 def test_replays_keep_values_joins_row_locks_and_fallbacks(site):
     site.write("""
-        import base64, contextlib, dataclasses, subprocess
+        import contextlib, dataclasses, subprocess
 
         @dataclasses.dataclass
         class Event:
@@ -29,7 +29,7 @@ def test_replays_keep_values_joins_row_locks_and_fallbacks(site):
             event = ctx.step("pay", Paid, 1, 500, type=Event)
             ctx.step("unread", lambda: {1: "a", "1": "b"})
             ctx.sleep("nap", 0.05)
-            return [base64.b64decode(output).decode(), output, event.id, ctx.wait("event", type=Event).id]
+            return [output.decode(), event.id, ctx.wait("event", type=Event).id]
 
         @app.job(max_tries=1, limit=1)
         async def joins(ctx, seconds: list[int]):
@@ -68,7 +68,7 @@ def test_replays_keep_values_joins_row_locks_and_fallbacks(site):
             app.sync.enqueue(kind)
     """)
     assert results(site) == {
-        "values": ["ok", "b2s=", 1, 2], "joins": 2, "locks": None, "falls_back": "local",
+        "values": ["ok", 1, 2], "joins": 2, "locks": None, "falls_back": "local",
         "falls_back_in_child": "local",
     }  # fmt: skip
 
