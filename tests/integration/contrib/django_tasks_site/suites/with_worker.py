@@ -95,7 +95,7 @@ class Results(TestCase):
 
     def test_a_choice_arrives_as_its_value(self):
         result = finished(tasks.add.enqueue([TextChoices("Size", "SMALL").SMALL], []))
-        self.assertIs(type(app.sync.result(result.id)[0]), str)
+        self.assertIs(type(app.sync.result(result.id)[0][0]), str)
 
     def test_a_return_value_that_is_not_json_fails_the_task(self):
         self.assertIs(finished(tasks.return_a_set.enqueue()).errors[0].exception_class, TypeError)
