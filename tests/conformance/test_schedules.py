@@ -64,7 +64,7 @@ class Owner:
 async def test_the_metadata_of_each_run_has_its_classes(queue):
     owner = Owner(datetime(2020, 1, 1, tzinfo=UTC))
     stored = await put(queue, metadata={"by": owner, "for": owner})
-    assert stored.metadata == dict.fromkeys(("by", "for"), {"since": "2020-01-01T00:00:00Z"})
+    assert stored.metadata == {key: {"since": "2020-01-01T00:00:00Z"} for key in ("by", "for")}
     due = await after(queue, 60)
     await complete(queue, due)
     (row,) = await call(queue, "apply", RunSchedule("", "s"))
