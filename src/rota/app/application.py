@@ -524,8 +524,8 @@ class App(Declarations):
         Args:
             kind: A task of this app, or a task's name, which may belong to another program. A job from `new` is
                 accepted too, with no other argument than `conn`.
-            payload: The job's input. For `@app.task`, a dict of the arguments. For `@app.job`, JSON values, a
-                dataclass, a pydantic model or similar.
+            payload: The job's input. For `@app.task`, a dict of the arguments. For `@app.job`, any value
+                that Rota can store, such as a dict, a dataclass or a pydantic model.
             conn: Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists
                 only if that commits. Without `conn`, the job is committed when this call returns, unless the Django
                 setting `ROTA_ATOMIC_ENQUEUE` applies.
@@ -806,7 +806,8 @@ class App(Declarations):
             timeout_s: The longest time to wait. 0 checks once, and None waits indefinitely.
 
         Returns:
-            The return value: for an `@app.task` of this app as its annotated type, and otherwise as JSON values.
+            The return value. The annotation of an `@app.task` converts it. For a task that this app does not declare,
+            records and enums are JSON values.
 
         Raises:
             JobFailed: The job failed or expired.

@@ -9,7 +9,8 @@ import inspect
 import json
 import math
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from enum import Enum
 from pathlib import PurePath
 from typing import Any, Final
 
@@ -18,7 +19,7 @@ import msgspec
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
 from rota.queue.payloads.extent import DEPTH_MAX, extent_of
-from rota.queue.payloads.records import ARRAYS, fields_of
+from rota.queue.payloads.records import ARRAYS, fields_of, has_serializers, is_pydantic
 from rota.queue.payloads.scalars import ATOMS, to_builtin
 from rota.reflection.introspection import signature_of
 
@@ -70,11 +71,25 @@ def _dump_options(model: Any) -> Mapping[str, Any]:
     return {name: option for name, option in wanted.items() if name in parameters}
 
 
-to_json: Final = msgspec.json.Encoder(enc_hook=_encodable).encode
+def _written(value: Any, *, as_input: bool = False) -> Any:
+    return _writer_of(value.__class__, as_input)(value)
+
+
+@functools.lru_cache(maxsize=1024)
+def _writer_of(cls: Any, as_input: bool) -> Callable[[Any], Any]:
+    """Like `_encodable`, but lets a plain model write its text itself, which is twice as fast."""
+    options = {"round_trip": True, "by_alias": False} if as_input else {}
+    if not is_pydantic(cls) or has_serializers(cls):
+        return functools.partial(_encodable, **options)
+    # The class may have overridden the method.
+    dump = next(vars(base)["model_dump_json"] for base in reversed(cls.__mro__) if "model_dump_json" in vars(base))
+    dump = functools.partial(dump, **_dump_options(cls), **options)
+    return lambda model: msgspec.Raw(dump(model))
+
+
+to_json: Final = msgspec.json.Encoder(enc_hook=_written).encode
 """Encodes a value without any check."""
-_to_json_as_input: Final = msgspec.json.Encoder(
-    enc_hook=functools.partial(_encodable, round_trip=True, by_alias=False)
-).encode
+to_json_as_input: Final = msgspec.json.Encoder(enc_hook=functools.partial(_written, as_input=True)).encode
 _ENCODE_ERRORS: Final = (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError)
 
 
@@ -106,7 +121,7 @@ def encode(
     if extent.bytes_min > bytes_max:
         raise _too_large(what, f"at least {extent.bytes_min:,} bytes of JSON", bytes_max)
     try:
-        data = _to_json_as_input(value) if as_input else to_json(value)
+        data = to_json_as_input(value) if as_input else to_json(value)
     except _ENCODE_ERRORS as error:
         path, reason = _find_fault(value) or ("$", _TOO_DEEP if isinstance(error, RecursionError) else str(error))
         raise _cannot_store(what, path, reason) from None
@@ -117,7 +132,7 @@ def encode(
         check_size(text, what=what, bytes_max=bytes_max, stored_max=stored_max, as_text=as_text)
     # msgspec writes NaN as null and U+0000 as an escape, so the slow search is needed only if the text has either.
     if "\\u0000" in text or (extent.may_have_odd_floats and "null" in text):
-        fault = _find_fault(msgspec.to_builtins(value, str_keys=True, enc_hook=_encodable))
+        fault = _find_fault(value, as_dumped=True)
         if fault is not None:
             raise _cannot_store(what, *fault)
     if has_exponent:
@@ -218,8 +233,8 @@ def _text_fault(text: str) -> str | None:
     return None
 
 
-def _find_fault(root: Any) -> tuple[str, str] | None:
-    """Returns the path of the first part of a value that jsonb cannot hold, and the reason."""
+def _find_fault(root: Any, *, as_dumped: bool = False) -> tuple[str, str] | None:
+    """Returns the path of the first part that jsonb cannot hold, and the reason. `as_dumped` applies serializers."""
     # A loop, because the caller's stack may have no room for DEPTH_MAX more calls.
     # Each entry has the path of a container, the container, and its children that have yet to be checked.
     stack: list[tuple[str, Any, Iterator[tuple[str, Any]]]] = [("", [], iter([("$", root)]))]
@@ -235,7 +250,7 @@ def _find_fault(root: Any) -> tuple[str, str] | None:
                     return path, reason
             continue
         step, child = entry
-        value = to_builtin(child)
+        value = _dumped(child) if as_dumped else to_builtin(child)
         is_tree = _is_tree(value)
         reason = None
         if not is_tree:
@@ -249,6 +264,12 @@ def _find_fault(root: Any) -> tuple[str, str] | None:
         if is_tree:
             stack.append((path + step, value, children(value)))
     return None
+
+
+def _dumped(value: Any) -> Any:
+    if isinstance(value, Enum):
+        return value.value
+    return _encodable(value) if hasattr(value, "model_dump") else to_builtin(value)
 
 
 def _scalar_fault(value: Any) -> str | None:
@@ -269,8 +290,8 @@ def _scalar_fault(value: Any) -> str | None:
 
 def _key_fault(mapping: Mapping[Any, Any]) -> str | None:
     for key in mapping:
-        if isinstance(key, str):
-            fault = _text_fault(key)
+        if isinstance(name := _dumped(key), str):
+            fault = _text_fault(name)
             if fault is not None:
                 return f"has a key that {fault}"
         elif _encode_fault({key: None}) is not None:

@@ -1,5 +1,6 @@
 """Carries the notes on a value over to an edited copy of its JSON."""
 
+from collections import defaultdict, deque
 from typing import Any
 
 from msgspec.structs import replace
@@ -17,13 +18,17 @@ def edited_note(old: Note, before: Any, new: Note, after: Any) -> Note:
         return new
     if before == after and new is NO_NOTE:
         return old
+    sources: dict[str, int | None] = {}
     if isinstance(after, dict):
         pairs = {key: (before.get(key), item) for key, item in after.items()}
     elif isinstance(after, list):
-        pairs = {str(index): (_item(before, index), item) for index, item in enumerate(after)}
+        sources = {str(index): source for index, source in enumerate(_sources(before, after))}
+        pairs = {key: (None if at is None else before[at], after[int(key)]) for key, at in sources.items()}
     else:
         return replace(old, zone=new.zone or old.zone)
-    parts = {key: edited_note(old.part(key), was, new.part(key), item) for key, (was, item) in pairs.items()}
+    parts = {}
+    for key, (was, item) in pairs.items():
+        parts[key] = edited_note(old.part(str(sources.get(key, key))), was, new.part(key), item)
     if old.type and "root" in old.parts and "root" not in parts:
         parts = {"root": edited_note(old.part("root"), before, new, after)}
     keys = new.keys
@@ -33,5 +38,13 @@ def edited_note(old: Note, before: Any, new: Note, after: Any) -> Note:
     return replace(old, parts=noted_parts, each=None, keys=keys, is_new=old.is_new or new.is_new)
 
 
-def _item(items: list[Any], index: int) -> Any:
-    return items[index] if index < len(items) else None
+def _sources(before: list[Any], after: list[Any]) -> list[int | None]:
+    """Returns for each item of an edited list the old index of an equal item, or of the one that it replaces."""
+    unused: defaultdict[str, deque[int]] = defaultdict(deque)
+    for index, item in enumerate(before):
+        unused[repr(item)].append(index)
+    sources = [equal.popleft() if (equal := unused[repr(item)]) else None for item in after]
+    if len(before) != len(after):
+        return sources
+    taken = set(sources)
+    return [index if source is None and index not in taken else source for index, source in enumerate(sources)]

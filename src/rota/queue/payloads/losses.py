@@ -4,6 +4,7 @@ A sender gets an error for such a part. Finished work is never refused for it: t
 place, so that only a use of that part fails.
 """
 
+from collections.abc import Container
 from typing import Any, Final, NoReturn
 
 from rota.errors import PayloadError
@@ -21,6 +22,8 @@ REASONS: Final = {
     "unknown": "is not a field of the declared class: remove the key, or add the field",
 }
 """The rest of a sentence about a part, by the `lost` of its note."""
+PASSED_ON: Final = "is excluded or private"
+"""The `lost` of a stand-in that a task sends on. The sender has lost nothing, so it gets no error."""
 
 
 class Lost:
@@ -34,7 +37,7 @@ class Lost:
         raise error(message)
 
     def __getattr__(self, name: str) -> NoReturn:
-        if name.startswith("_") or name == "model_dump":
+        if name.startswith("_") and not name.startswith("__pydantic"):
             raise AttributeError(name)
         self._refuse()
 
@@ -59,10 +62,12 @@ class LostSecret(PayloadError):
     """A result has a secret that was not stored."""
 
 
-def find_loss(note: Note, stored: Any, reasons: Any = REASONS, path: str = "$") -> tuple[str, str] | None:
+def find_loss(note: Note, stored: Any, reasons: Container[str], path: str = "$") -> tuple[str, str] | None:
     """Returns the path and the reason of the first part that is lost for one of these reasons."""
     if note.lost is not None and note.lost in reasons:
         return path, note.lost
+    if note.keys is not None and (loss := find_loss(note.keys, stored, reasons, path)):
+        return loss
     keys = [*note.parts]
     if note.each is not None and isinstance(stored, dict | list):
         entries = stored.items() if isinstance(stored, dict) else enumerate(stored)

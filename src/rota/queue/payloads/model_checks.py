@@ -16,7 +16,7 @@ lazy from pydantic_core.core_schema import ErrorType
 from rota.queue.payloads import received, records
 from rota.queue.payloads.adapters import reading_by_name
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.copies import copied
+from rota.queue.payloads.partial_validation import copied
 from rota.queue.payloads.records import fields_of
 from rota.queue.payloads.scalars import are_distinct
 

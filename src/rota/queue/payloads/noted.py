@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, records
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.decoders import decoder_of, does_not_fit, explained
+from rota.queue.payloads.decoders import decoder_of, does_not_fit, explained, needs_pydantic
 from rota.queue.payloads.note import NO_NOTE, Note, Snapshot, checksum_of, format_notes, parse_notes
 from rota.queue.payloads.note_reader import from_notes, read_json, restore
 from rota.queue.payloads.plans import Plan, plan_of
@@ -204,16 +204,14 @@ def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
         return note
     survey = Survey(in_jsonb=False, as_input=True, in_full=True)
     final = survey.note(value, plan)
-    is_exact = True
-    if survey.has_doubts or received == text:
-        walk = Revalidation(survey, is_finished=True, ignores_clock=True, is_received=True)
-        final = walk.note(final, value, stored, value, plan)
-        is_exact = not walk.inexact
-    final = whole_note(final, survey, received, valid_as=plan if is_exact else None, is_final=True)
+    is_exact = not (survey.has_doubts or needs_pydantic(plan))
+    if not is_exact:
+        final = Revalidation(survey, is_finished=True, is_received=True).note(final, value, stored, value, plan)
+    final = whole_note(final, survey, received, valid_as=None if needs_pydantic(plan) else plan, is_final=True)
     snapshot = Snapshot(source, fields, final)
     if used != source:
         snapshot.text = received
-        snapshot.is_partial = survey.has_doubts and not _is_complete(value, received, final, plan)
+        snapshot.is_partial = not is_exact and not _is_complete(value, received, final, plan)
     return replace(note, snapshot=snapshot)
 
 

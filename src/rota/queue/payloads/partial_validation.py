@@ -3,8 +3,9 @@
 For a pydantic model, this builds a validator from a changed copy of its core schema.
 """
 
+import copy
 import functools
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from typing import Any, Final
 
@@ -12,7 +13,6 @@ lazy from pydantic_core import SchemaValidator, core_schema
 
 from rota.queue.payloads import records
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.copies import copied
 
 _given: Final[ContextVar[Mapping[str, Any]]] = ContextVar("given fields")
 """Passes the values of the given fields to a cached validator, which knows only their names."""
@@ -83,3 +83,41 @@ def _validator_of_rest(cls: Any, given: frozenset[str]) -> Any:
         return schema | {"schema": changed(schema["schema"])}
 
     return SchemaValidator(changed(root), config)  # type: ignore[arg-type]
+
+
+def copied[T](value: T) -> T:
+    """Returns a deep copy for a validator, which may change it. It shares what cannot be copied, such as a lock."""
+    try:
+        return copy.deepcopy(value)
+    except Exception:
+        # `deepcopy` takes the entries of its memo for finished copies.
+        memo = {id(part): part for part in _leaves(value) if not _can_copy(part)}
+        return copy.deepcopy(value, memo)
+
+
+def _leaves(root: Any) -> Iterator[Any]:
+    """Yields the parts of a value that are neither records nor containers."""
+    seen: set[int] = set()
+    todo = [root]
+    while todo:
+        part = todo.pop()
+        if id(part) in seen:
+            continue
+        seen.add(id(part))
+        fields = records.fields_of(part)
+        if fields is not None:
+            todo += [*fields.values(), *records.attributes_of(part).values()]
+        elif isinstance(part, Mapping):
+            todo += part.values()
+        elif isinstance(part, records.ARRAYS):
+            todo += part
+        else:
+            yield part
+
+
+def _can_copy(value: Any) -> bool:
+    try:
+        copy.deepcopy(value)
+    except Exception:
+        return False
+    return True

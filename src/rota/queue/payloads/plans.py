@@ -234,6 +234,12 @@ class Plan:
         return False
 
     @cached_property
+    def converts(self) -> bool:
+        """Whether an annotation in it has a validator such as `AfterValidator`."""
+        metadata = [one for plan in self.reached(into_models=False) for one in plan.metadata]
+        return any(type(one).__name__ == "AfterValidator" for one in metadata)
+
+    @cached_property
     def converted_fields(self) -> frozenset[str]:
         """The fields of a record that code of its class, or of their own types, may change."""
         if records.has_hooks(self.cls):

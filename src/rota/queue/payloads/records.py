@@ -7,7 +7,8 @@ import sys
 import typing
 import zlib
 from collections import deque
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -125,6 +126,24 @@ def stored_fields(cls: Any) -> Sequence[str]:
         return [name for name, field in cls.model_fields.items() if field.exclude is not True]
     is_attrs = hasattr(cls, "__attrs_attrs__")
     return [name for name in fields(cls) if not (is_attrs and name.startswith("_"))]
+
+
+def field_values(cls: Any) -> Callable[[Any], Iterable[Any]]:
+    """Returns a fast function that lists the values of `fields_of`."""
+    names = list(fields(cls))
+    has_extras = is_pydantic(cls) and cls.model_config.get("extra") == "allow"
+    get_all = attrgetter(*names) if len(names) > 1 and not has_extras else None
+
+    def values(record: Any) -> Iterable[Any]:
+        try:
+            if get_all is not None:
+                found: Iterable[Any] = get_all(record)
+                return found
+        except AttributeError:
+            pass
+        return (fields_of(record) or {}).values()
+
+    return values
 
 
 def fields_of(value: Any) -> dict[str, Any] | None:

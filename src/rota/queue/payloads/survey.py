@@ -8,11 +8,13 @@ import functools
 import math
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from datetime import datetime, time, timezone
+from datetime import UTC, date, datetime, time, timezone
+from decimal import Decimal
 from itertools import chain, islice, repeat
 from operator import attrgetter, is_not, itemgetter
 from types import NoneType
 from typing import Any, Final
+from uuid import UUID
 
 import msgspec
 from msgspec.structs import replace
@@ -27,9 +29,15 @@ from rota.queue.payloads.scalars import ATOMS, are_equal, to_builtin
 type Notes = Note | list[Note]
 """The note that all values of a column share, or one for each."""
 
+type _Fields = Sequence[tuple[str, str, Plan]]
+"""The name, the key in JSON and the plan of some fields."""
+
 _ABSENT: Final = frozenset({NoneType, msgspec.UnsetType})
 _PLAIN: Final = ATOMS | _ABSENT
+_SCALARS: Final = frozenset({Decimal, UUID, date, datetime})
 _BINARY: Final = (bytes, bytearray, memoryview)
+_UNSET_VARIANTS_MAX: Final = 256
+"""The most sets of given fields that are remembered for a model."""
 _COLUMNS_MIN: Final = 4
 """With fewer rows than this, all cells of the same type form one column."""
 
@@ -50,15 +58,12 @@ class Survey:
         has_rules: Whether a record can be built without validation.
         is_new: Whether a note has a class or a loss, which the previous release does not read.
         has_losses: Whether a part is lost.
-        has_code: Whether decoding a record may change or refuse it.
+        to_validate: The columns of the outermost records that their class may change or refuse.
+        has_undeclared: Whether one of them is not of its declared class.
+        has_code: Whether decoding a record may change it.
         has_doubts: Whether the JSON of a part comes from code that may lose data.
         trusts_eq: Whether `==` compares all data of the records.
     """
-
-    __slots__ = (
-        *("as_input", "checks_keys", "has_code", "has_doubts", "has_losses", "has_rules", "in_full", "in_jsonb"),
-        *("is_json", "is_new", "is_validated", "trusts_eq", "_in_model"),
-    )
 
     def __init__(
         self,
@@ -74,10 +79,11 @@ class Survey:
         self.in_full = in_full
         self.checks_keys = checks_keys
         self.is_validated = is_validated
-        self.has_rules = self.is_new = self.has_losses = self.has_code = self.has_doubts = False
+        self.has_rules = self.is_new = self.has_losses = self.has_code = self.has_doubts = self.has_undeclared = False
         self.is_json = self.trusts_eq = True
+        self.to_validate: list[Sequence[Any]] = []
         # pydantic writes some values in a model in a form of its own.
-        self._in_model = False
+        self._in_model = self._for_model = self._in_validated = False
 
     def note(self, value: Any, plan: Plan) -> Note:
         """Returns the note on a whole value."""
@@ -92,6 +98,10 @@ class Survey:
     def _column(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
         """Returns the notes on values of the same declared type. `in_full` is the option for these values."""
         present = set(map(type, values))
+        if len(present) == 1 and plan.cls in present and plan.cls in _SCALARS:
+            # This is the usual case, which needs none of the decisions below.
+            note = _note_on_scalar(plan.cls if in_full else None, None)
+            return self._in_zones(note, values) if plan.cls is datetime else note
         if self._in_model and float in present:
             # pydantic may write NaN as null.
             self.has_doubts |= not all(math.isfinite(value) for value in values if type(value) is float)
@@ -120,6 +130,11 @@ class Survey:
             return [self._too_deep(value, plan) for value in values]
         if shape is Shape.ARRAY:
             return self._arrays(values, plan, depth + 1, in_full)
+        if shape is Shape.MAPPING and not (self._in_model or self._for_model) and _reads_bytes_as_text(plan):
+            self._for_model = True
+            notes = self._of_class(values, plan, depth, in_full)
+            self._for_model = False
+            return notes
         describe = self._records if shape is Shape.RECORD else self._mappings
         if len(values) == 1 or (shape is Shape.RECORD and _layout_of(cls).is_regular):
             return describe(values, plan, depth + 1, in_full)
@@ -159,21 +174,26 @@ class Survey:
             plain = list(map(_to_plain, values))
             if all(map(is_not, plain, values, strict=True)):
                 return self._column(plain, plan, depth, in_full)
-        if issubclass(cls, _BINARY) and not any(map(plan.allows, _BINARY)) and plan.allows(str):
+        if (
+            issubclass(cls, _BINARY)
+            and not plan.is_any
+            and ((self._for_model and not self._in_model) or _takes_only_text(plan))
+        ):
             return self.lost("base64")
         if classes.restored_class(cls) is None or (self._in_model and issubclass(cls, _BINARY)):
             self.has_doubts = True
         note = _note_on_scalar(cls if in_full else None, self._kind(cls, plan))
-        if not issubclass(cls, datetime | time):
-            return note
+        return self._in_zones(note, values) if issubclass(cls, datetime | time) else note
+
+    def _in_zones(self, note: Note, values: Sequence[Any]) -> Notes:
         zones = list(map(attrgetter("tzinfo"), values))
-        if len(set(map(id, zones))) == 1:
+        if len(set(map(type, zones))) == 1 and zones.count(zones[0]) == len(zones):
             return self._in_zone(note, zones[0])
         notes = [self._in_zone(note, zone) for zone in zones]
         return notes[0] if notes.count(notes[0]) == len(notes) else notes
 
     def _in_zone(self, note: Note, zone: Any) -> Note:
-        if type(zone) is timezone and zone.utcoffset(None).total_seconds() % 60:
+        if zone is not UTC and type(zone) is timezone and zone.utcoffset(None).total_seconds() % 60:
             return self.lost("changed")  # JSON has an offset in minutes.
         name = getattr(zone, "key", None)
         return note if name is None else replace(note, zone=name)
@@ -228,7 +248,9 @@ class Survey:
             self.has_doubts |= self._in_model and plan.keys.is_any
             on_keys = self._on_keys(given, keys, plan.keys, depth)
         # msgspec writes an OrderedDict in the order in which its keys were added.
-        order = keys if isinstance(first, OrderedDict) else note_on_keys(keys).order if self.in_jsonb else ()
+        order = keys if isinstance(first, OrderedDict) else ()
+        if self.in_jsonb and not order:
+            order = note_on_keys(keys).order
         if order or on_keys:
             own = _each_of(own, lambda note: replace(note, order=order, keys=on_keys))
         read = dict.values if isinstance(first, dict) and not isinstance(first, OrderedDict) else type(first).values
@@ -281,43 +303,64 @@ class Survey:
         cls: Any = type(values[0])
         layout = _layout_of(cls)
         in_full = in_full or layout.runs_code or (layout.is_model and not self.is_validated)
-        self.has_code |= layout.is_validated
+        self.has_rules |= in_full
+        was_in_record = self._in_validated
+        if not was_in_record and (layout.is_model or layout.has_code or layout.has_doubts):
+            self.to_validate.append(values)
+            self._in_validated = True
+        self.has_code |= layout.has_code
         self.has_doubts |= layout.has_doubts or (layout.has_hooks and bool(records.attributes_of(values[0])))
         self.trusts_eq &= layout.has_full_eq
-        is_declared = cls in plan.classes and not plan.is_any
-        fields = ANY.of(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
-
-        names = layout.names
+        if plan.is_any or cls not in plan.classes:
+            self.has_undeclared = True
+            # pydantic may write only the fields of the declared class.
+            self.has_doubts |= self._in_model and not plan.is_any
+        own, fields = _form_of(cls, plan, in_full, self.as_input, self.is_validated)
+        if own.kind or own.bases:
+            self.is_new = True
+            classes.written_kind(cls)
         if not layout.is_regular:
-            names = [name for name in _fields(values[0]) if name in layout.names or name not in fields]
-        keys = layout.keys[self.as_input]
-        # The validation of a model checks its simple fields.
-        skips_simple = layout.is_model and not in_full
-        columns: dict[str, Notes] = {}
+            own, fields = self._with_extras(own, fields, values[0], layout)
+
         was_in_model = self._in_model
         self._in_model |= layout.is_model
-        for name in names:
-            field = fields.get(name, ANY)
-            if not (skips_simple and field.needs_no_note):
-                columns[keys.get(name, name)] = self._column(_field_of(values, name, layout), field, depth, in_full)
-        self._in_model = was_in_model
+        columns: dict[str, Notes] = {}
+        for name, key, field in fields:
+            notes = self._column(_field_of(values, name, layout), field, depth, in_full)
+            if notes is not NO_NOTE:
+                columns[key] = notes
+        self._in_model, self._in_validated = was_in_model, was_in_record
+        return _rows(_with_unset(own, values, layout) if layout.is_model else own, columns, len(values))
 
-        own = Note(type=layout.name, kind=self._kind(cls, plan))
-        if not is_declared and (bases := classes.bases_of(cls)):
-            own.bases = bases
-            self.is_new = True
-        if in_full:
-            self.has_rules = True
-            own.rules = {name: records.field_rules(cls).get(name, 0) for name in names}
-            own.lacks_hooks = not layout.has_hooks
-            if not self.is_validated and layout.runs_code:
-                own.changed = dict.fromkeys(plan.of(cls).converted_fields & own.rules.keys(), ANY_VALUE)
-        if layout.is_model:
-            if self.in_jsonb and values[0].model_extra:
-                own.order = note_on_keys(tuple(keys.get(name, name) for name in names)).order
-            return _rows(_with_unset(own, values, layout), columns, len(values))
-        is_implied = is_declared and not (in_full or own.kind)
-        return _rows(NO_NOTE if is_implied else own, columns, len(values))
+    def _with_extras(self, own: Note, fields: _Fields, model: Any, layout: _Layout) -> tuple[Note, _Fields]:
+        """Adds the fields that the class of a model does not name."""
+        extras = list(model.model_extra or ())
+        if own.rules:
+            own = replace(own, rules=own.rules | dict.fromkeys(extras, 0))
+        if extras and self.in_jsonb:
+            own = replace(own, order=note_on_keys((*layout.names, *extras)).order)
+        return own, [*fields, *((name, name, ANY) for name in extras)]
+
+
+@functools.lru_cache(maxsize=4096)
+def _form_of(cls: Any, plan: Plan, in_full: bool, as_input: bool, is_validated: bool) -> tuple[Note, _Fields]:
+    """Returns the note on every record of a class in one place, and its fields that may need a note."""
+    layout = _layout_of(cls)
+    is_declared = cls in plan.classes and not plan.is_any
+    own = Note(type=layout.name, bases=() if is_declared else classes.bases_of(cls))
+    if plan.is_open and plan.allows(cls):
+        own.kind = classes.kind_of(cls)
+    if in_full:
+        own.rules = {name: records.field_rules(cls).get(name, 0) for name in layout.names}
+        own.lacks_hooks = not layout.has_hooks
+        if not is_validated and layout.runs_code:
+            own.changed = dict.fromkeys(plan.of(cls).converted_fields & own.rules.keys(), ANY_VALUE)
+    elif is_declared and not (layout.is_model or own.kind):
+        own = NO_NOTE
+    plans = ANY.of(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
+    fields = [(name, records.usual_key(cls, name, as_input=as_input), plans[name]) for name in layout.names]
+    # The validation of a model checks its simple fields.
+    return own, [one for one in fields if in_full or not (layout.is_model and one[2].needs_no_note)]
 
 
 class _Layout:
@@ -325,25 +368,45 @@ class _Layout:
 
     Attributes:
         names: The fields that are stored.
-        keys: Their keys in JSON, by the option `as_input`.
         is_regular: Whether its instances have the same fields.
-        is_validated: Whether decoding an instance may change or refuse it.
-        default_checksums: Those of the JSON of a model's defaults, as far as they are known.
+        has_code: Whether decoding an instance may change it.
     """
 
     def __init__(self, cls: Any) -> None:
         self.name = records.name_of(cls)
         self.names = records.stored_fields(cls)
-        self.keys = [{name: records.usual_key(cls, name, as_input=one) for name in self.names} for one in (False, True)]
         self.is_model = records.is_pydantic(cls)
         self.is_regular = not self.is_model or cls.model_config.get("extra") != "allow"
         self.has_hooks = records.has_hooks(cls)
         self.runs_code = ANY.of(cls).runs_code
-        self.fields = records.fields(cls)
-        self.is_validated = self.is_model or self.runs_code or not all(one.parameter for one in self.fields.values())
+        self.has_code = self.runs_code or not all(field.parameter for field in records.fields(cls).values())
         self.has_doubts = records.has_serializers(cls) or (not self.is_model and records.instructs_pydantic(cls))
         self.has_full_eq = records.compares_all_fields(cls)
-        self.default_checksums: dict[str, int] = {}
+        self._unset: dict[frozenset[str], tuple[dict[str, Any], dict[str, int]]] = {}
+
+    def unset_of(self, model: Any) -> dict[str, int]:
+        """Returns the `unset` of a model's note. A field that has its constant default gets that checksum."""
+        given = frozenset(model.__pydantic_fields_set__)
+        known = self._unset.get(given)
+        try:
+            if known is not None and known[0].items() <= model.__dict__.items():
+                return known[1]
+        except Exception:  # A value such as a NumPy array may have no truth value.
+            known = None
+        cls: Any = type(model)
+        unset = {name: field for name, field in records.fields(cls).items() if name not in given}
+        constant = {name: field for name, field in unset.items() if not (field.is_generated or field.is_required)}
+        defaults = {name: one.factory() if one.factory else one.default for name, one in constant.items()}
+        checksums = dict.fromkeys(unset, ANY_VALUE)
+        if self.has_doubts:
+            defaults = {}
+        if not are_equal(defaults, {name: model.__dict__.get(name) for name in defaults}):
+            return checksums
+        stored = records.as_object(cls, msgspec.json.decode(to_json(model))) if defaults else {}
+        checksums |= {name: checksum_of(stored.get(records.key_of(cls, name, stored) or name)) for name in defaults}
+        if len(self._unset) < _UNSET_VARIANTS_MAX:
+            self._unset[given] = defaults, checksums
+        return checksums
 
 
 _layout_of: Final = functools.lru_cache(maxsize=1024)(_Layout)
@@ -371,31 +434,15 @@ def _field_of(values: Sequence[Any], name: str, layout: _Layout) -> list[Any]:
 
 def _with_unset(own: Note, models: Sequence[Any], layout: _Layout) -> Notes:
     """Adds the fields that were not given to the note on some models."""
-
-    def describe(same: Sequence[Any]) -> Note:
-        given = same[0].__pydantic_fields_set__
-        unset = {name: _default_checksum(same, name, layout) for name in layout.fields if name not in given}
-        return replace(own, unset=unset) if unset else own
-
-    given = list(map(attrgetter("__pydantic_fields_set__"), models))
-    if given.count(given[0]) == len(given):
-        return describe(models)
-    return _grouped(models, map(frozenset, given), describe)
-
-
-def _default_checksum(models: Sequence[Any], name: str, layout: _Layout) -> int:
-    """Returns the checksum of a field's JSON if it has its constant default, so that an edit can be recognized."""
-    field = layout.fields[name]
-    if field.is_generated or field.is_required or layout.has_doubts:
-        return ANY_VALUE
-    default = field.default if field.factory is None else field.factory()
-    if not are_equal(_field_of(models, name, layout), [default] * len(models)):
-        return ANY_VALUE
-    if name not in layout.default_checksums:
-        cls: Any = type(models[0])
-        stored = records.as_object(cls, msgspec.json.decode(to_json(models[0])))
-        layout.default_checksums[name] = checksum_of(stored.get(records.key_of(cls, name, stored) or name))
-    return layout.default_checksums[name]
+    notes = []
+    by_checksums: dict[int, Note] = {}
+    for model in models:
+        checksums = layout.unset_of(model)
+        note = by_checksums.get(id(checksums))
+        if note is None:
+            note = by_checksums[id(checksums)] = replace(own, unset=checksums)
+        notes.append(note)
+    return notes[0] if len(by_checksums) == 1 else notes
 
 
 @functools.lru_cache(maxsize=1024)
@@ -433,6 +480,17 @@ def _known_keys(plan: Plan) -> set[str] | None:
         if member.shape is Shape.RECORD:
             known |= {*member.by_key, getattr(getattr(member.cls, "__struct_config__", None), "tag_field", "")}
     return known or None
+
+
+def _takes_only_text(plan: Plan) -> bool:
+    return plan.allows(str) and not any(map(plan.allows, _BINARY))
+
+
+@functools.lru_cache(maxsize=1024)
+def _reads_bytes_as_text(plan: Plan) -> bool:
+    """Returns whether a dict is input for a model that would take Base64 for the bytes themselves."""
+    models: list[Any] = [cls for cls in plan.classes if records.is_pydantic(cls) and not plan.allows(dict)]
+    return any(cls.model_config.get("val_json_bytes") != "base64" for cls in models)
 
 
 def _argument_of(container: Any) -> int | str | None:

@@ -12,16 +12,19 @@ from datetime import datetime, time, timedelta
 from typing import Any, Final
 lazy from zoneinfo import ZoneInfo
 
-from rota.queue.payloads import classes
+from rota.queue.payloads import classes, records
 from rota.queue.payloads.decoders import INVALID, build_container, converted
 from rota.queue.payloads.losses import stand_in
 from rota.queue.payloads.note import NO_NOTE, Note
 from rota.queue.payloads.plans import ANY, Plan, Shape
+from rota.queue.payloads.scalars import STANDARD
 
 type Restore = Callable[[Any], Any]
 
 UTF_8: Final = "utf-8"
 """The `argument` of bytes that a model has written as text instead of Base64."""
+STANDARD_TYPES: Final = {records.name_of(cls): cls for cls in STANDARD}
+"""The scalars that the `type` of a note can name without an annotation."""
 _MINUTE: Final = timedelta(minutes=1)
 
 
@@ -139,6 +142,10 @@ def as_scalar(plan: Plan, note: Note, stored: Any) -> Any:
     """Returns a scalar of a noted class, or `stored` itself if it has been edited so that it does not fit that."""
     if note.argument == UTF_8 and isinstance(stored, str) and plan.cls in (bytes, bytearray):
         return plan.cls(stored.encode())
+    if plan.cls in (int, float) and type(stored) in (float, str):
+        # pydantic writes a number as the declared type of its field.
+        with suppress(ValueError):
+            return plan.cls(stored)
     value = converted(plan, _in_days(stored) if plan.cls is timedelta else stored)
     return stored if value is INVALID else in_zone(value, note.zone)
 

@@ -5,8 +5,7 @@ own, such as a pydantic model. It is then validated once, and only if that retur
 look for the cause. See docs/adr/0029-stored-values.md.
 """
 
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -14,14 +13,14 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads.adapters import adapter_of
-from rota.queue.payloads.codec import encode, parts, short_path
+from rota.queue.payloads.codec import encode, parts, short_path, to_json, to_json_as_input
 from rota.queue.payloads.decoders import INVALID, decoder_of, needs_pydantic
 from rota.queue.payloads.dict_order import note_on_keys
 from rota.queue.payloads.losses import REASONS, find_loss, refusal
 from rota.queue.payloads.note import NO_NOTE, Note
 from rota.queue.payloads.noted import decoder, noted, whole_note
 from rota.queue.payloads.plans import ANY, Plan
-from rota.queue.payloads.revalidation import Revalidation
+from rota.queue.payloads.revalidation import Revalidation, arrives
 from rota.queue.payloads.scalars import ATOMS, are_equal
 from rota.queue.payloads.survey import Survey
 
@@ -151,29 +150,53 @@ class _Draft:
     def is_exact(self) -> bool:
         """Returns whether the survey's notes suffice."""
         survey, plan = self.survey, self._plan
-        needs_trial = survey.has_doubts or needs_pydantic(plan) or (survey.has_code and survey.is_validated)
-        is_unchecked = survey.is_json and not self._use.checks_json
-        if not needs_trial and (plan is ANY or is_unchecked) and (not plan.runs_code or self._use.is_finished):
+        is_unchecked = plan is ANY or (survey.is_json and not self._use.checks_json)
+        may_change = survey.has_code or survey.has_doubts or needs_pydantic(plan)
+        # A time in a string may pass, so the note says that the annotation has accepted it.
+        may_expire = plan.runs_code and not (plan.record_classes or self._use.is_finished)
+        if may_expire or not is_unchecked:
+            try:
+                self._again = decoder_of(plan)(self._text)
+            except Exception:
+                return is_unchecked
+            self._is_valid_as_sent = (may_change or plan.runs_code) and are_equal(self._again, self._value)
+        if not (survey.is_validated or survey.has_doubts):
             return True
-        with suppress(Exception):
-            self._again = decoder_of(plan)(self._text)
-        is_valid = self._again is not INVALID
-        if needs_trial or plan.runs_code:
-            self._is_valid_as_sent = is_valid and are_equal(self._again, self._value)
-        if needs_trial:
-            return self._is_valid_as_sent and survey.trusts_eq and survey.is_validated
-        return is_valid or is_unchecked
+        if not (survey.trusts_eq and survey.is_validated) and may_change:
+            return False
+        if self._is_valid_as_sent:
+            return True
+        if needs_pydantic(plan):
+            return is_unchecked
+        # The declared type has validated the models that it names.
+        is_validated = not may_change and not survey.has_undeclared
+        return is_validated or all(self._returns_equal(column, may_change) for column in survey.to_validate)
+
+    def _returns_equal(self, records: Sequence[Any], compares: bool) -> bool:
+        """Returns whether their own class accepts the JSON of some records, and with `compares`, returns equal ones."""
+        try:
+            decode = decoder_of(ANY.of(type(records[0])))
+            if records[0] is self._value:
+                again = [decode(self._text)]
+            else:
+                again = list(map(decode, map(to_json_as_input if self._as_input else to_json, records)))
+        except Exception:
+            return False
+        return not compares or are_equal(again, list(records))
 
     def revalidate(self) -> None:
         """Writes the notes that say what validation must not change, and what is lost."""
         self._survey(in_full=True)
         walk = Revalidation(self.survey, is_finished=self._use.is_finished, ignores_clock=self._use is SIGNAL)
         self._note = walk.note(self._note, self._value, msgspec.json.decode(self._text), self._again, self._plan)
-        self._is_valid_as_sent &= not walk.inexact
         try:
-            decoder(self._plan, catches_all=True)(self._noted())
+            got = decoder(self._plan, catches_all=True)(self._noted())
         except PayloadError as error:
             self._error = self._unreadable(error, walk.refused)
+        else:
+            # Outside records, only a serializer in the annotation can lose data. Its validators may convert the value.
+            if needs_pydantic(self._plan) and not self._plan.converts and not arrives(self._value, got, self._plan):
+                self._note = self.survey.lost("changed")
 
     def is_readable(self) -> bool:
         """Returns whether the reader accepts the revalidated value."""
@@ -190,7 +213,7 @@ class _Draft:
     def _noted(self) -> str:
         if self._note is NO_NOTE and not self._is_valid_as_sent:
             return self._text
-        valid_as = self._plan if self._is_valid_as_sent else None
+        valid_as = self._plan if self._is_valid_as_sent and not needs_pydantic(self._plan) else None
         note = whole_note(self._note, self.survey, self._text, valid_as=valid_as, is_final=self._use.is_final)
         if type(self._value) is self._plan.cls and self._use.checks_keys and note == Note(type=note.type):
             return self._text
@@ -203,7 +226,8 @@ class _Draft:
             reason = _REFUSED.format(type(refused).__name__)
         else:
             after_path = str(error).partition(f"{short_path(path)}: ")[2]
-            reason = f"does not fit the task's type: {(after_path or str(error)).rstrip('.')}"
+            expected = "cannot be read by its own class" if self._plan is ANY else "does not fit the task's type"
+            reason = f"{expected}: {(after_path or str(error)).rstrip('.')}"
         unreadable = Unreadable(f"The {self._what} would not arrive unchanged: {short_path(path)} {reason}.", path=path)
         unreadable.text = self._noted()
         return unreadable

@@ -203,10 +203,16 @@ def _is_data(annotation: Any, *, alone: bool) -> bool:
 
 
 def _annotation_if_there(function: Callable[..., Any], parameter: inspect.Parameter, *, kind: str) -> Any:
+    """Returns the annotation of a parameter, or `Any` unless all of it can be resolved."""
     try:
-        return _annotation(function, parameter, kind=kind)
+        annotation = _annotation(function, parameter, kind=kind)
     except SettingsError:
         return Any
+    return Any if _has_unknown_name(annotation) else annotation
+
+
+def _has_unknown_name(annotation: Any) -> bool:
+    return isinstance(annotation, typing.ForwardRef) or any(map(_has_unknown_name, typing.get_args(annotation)))
 
 
 def _annotation(function: Callable[..., Any], parameter: inspect.Parameter, *, kind: str) -> Any:

@@ -8,7 +8,7 @@ import difflib
 import inspect
 import typing
 from collections.abc import Callable, Mapping, Sequence, Set
-from functools import cached_property
+from functools import cached_property, lru_cache
 from inspect import Parameter
 from typing import Annotated, Any, Final
 from uuid import UUID
@@ -37,6 +37,7 @@ _COUNTS: Final = encode(BatchCounts(UUID(int=0), 0, 0, 0, 0, 0))
 VARIADIC: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 POSITIONAL: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 split_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_key_of: Final = lru_cache(maxsize=4096)(encode)
 
 
 class Argument:
@@ -100,6 +101,8 @@ class Arguments(PayloadType, CustomPayload):
 
     def by_name(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the arguments of a call by name. Raises `PayloadError` if the function cannot be called with them."""
+        if not kwargs and len(args) == len(self._positional) == len(self._names) and not self._binary:
+            return dict(zip(self._names, args, strict=True))
         if not self._extra and (unknown := [name for name in kwargs if name not in self._names]):
             raise self._unknown(unknown[0])
         try:
@@ -132,9 +135,10 @@ class Arguments(PayloadType, CustomPayload):
         for name, item in named.items():
             argument = self._argument(name)
             try:
-                fields.append(f"{encode(name)}:{(text := argument.encode(item))}")
+                text = argument.encode(item)
             except PayloadError as error:
                 raise self._invalid(name, error) from None
+            fields.append(f"{_key_of(name)}:{text}")
             if type(text) is NotedJson:
                 notes[name] = text.note
         self._check_complete(named)

@@ -1,12 +1,13 @@
 """The given fields of a record skip their validators, while its other fields and its hooks are validated."""
 
+import threading
 from dataclasses import dataclass, field
-from typing import Annotated
+from typing import Annotated, Any
 
 import pytest
 from pydantic import AfterValidator, BaseModel, Field, RootModel, ValidationError, model_validator
 
-from rota.queue.payloads.partial_validation import validate_rest
+from rota.queue.payloads.partial_validation import copied, validate_rest
 
 Cents = Annotated[int, AfterValidator(lambda euros: euros * 100)]
 
@@ -75,3 +76,30 @@ def test_a_dataclass_gets_copies_of_its_parameters_and_defaults_for_the_rest():
     tags = validate_rest(Tags, {"names": names, "count": 9}, {"limit": 1})
     assert vars(tags) == {"names": ["old", "new"], "limit": 5, "count": 2}
     assert names == ["old"]
+
+
+@dataclass
+class Holder:
+    value: Any
+
+
+def test_a_copy_shares_no_list():
+    original = Holder([[1]])
+    copied(original).value[0].append(2)
+    assert original == Holder([[1]])
+
+
+@pytest.mark.parametrize("wrap", [Holder, lambda lock: {"a": lock}, lambda lock: [(lock,)], lambda lock: {lock}])
+def test_only_the_lock_in_a_record_or_container_is_shared(wrap):
+    original = [wrap(threading.Lock()), bytearray(b"a")]
+    copy = copied(original)
+    assert copy == original
+    assert copy[0] is not original[0] and copy[1] is not original[1]
+
+
+def test_a_lock_beside_the_fields_of_a_record_that_contains_itself_is_shared():
+    original = Holder([])
+    original.value.append(original)
+    original.lock = threading.Lock()
+    copy = copied(original)
+    assert copy is not original and copy.value[0] is copy and copy.lock is original.lock

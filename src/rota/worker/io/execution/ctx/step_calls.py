@@ -106,7 +106,7 @@ class StepCalls:
             function: A coroutine function or a plain function. For an async task, a plain one runs in a thread,
                 where it must report progress and check `should_stop` if it runs for long.
             *args: Its arguments. For keyword arguments, use `functools.partial`.
-            type: The type of the result, instead of the return annotation. Without either, it is plain JSON values.
+            type: The type of the result, instead of the return annotation. Without either, nothing is converted.
             **options: The keys of `StepOptions`, such as `max_tries`, `timeout_s` and `conn`.
 
         Returns:
@@ -171,7 +171,7 @@ class StepCalls:
         Args:
             name: The name of the signal, which is also the step's name.
             timeout_s: How long to wait, counted from the first run that gets here. None waits forever.
-            type: The type of the signal's value. By default, it is plain JSON values. A signal that does not fit is
+            type: The type of the signal's value. By default, it arrives as it was sent. A signal that does not fit is
                 rejected, and the call keeps waiting for another.
             default: What to return after the timeout.
 
@@ -213,7 +213,7 @@ class StepCalls:
             name: The step's name.
             topic: The name under which the messages are sent.
             timeout_s: How long to wait, counted from the first run that gets here. None waits forever.
-            type: The type of the message's value. By default, it is plain JSON values. A message that does not fit is
+            type: The type of the message's value. By default, it arrives as sent. A message that does not fit is
                 rejected, and the call keeps waiting.
             default: What to return after the timeout.
 
@@ -264,7 +264,7 @@ class StepCalls:
             check: Raises the first error instead of returning it. If the task does not catch it, the job fails.
             timeout_s: How long to wait, counted from the first run that gets here. The jobs keep running afterwards.
             type: The type of each result. The default is the return type of an `@app.task`, or of an `@app.job` that
-                was passed to `spawn`, if the result fits it. Other results are plain JSON values.
+                was passed to `spawn`, if the result fits it. Other results arrive as they were returned.
 
         Returns:
             The results, in the order of `jobs`. A `JobFailed` or `JobCancelled` takes the place of a job that did not
