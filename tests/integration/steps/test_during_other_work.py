@@ -68,7 +68,7 @@ async def test_a_signal_arrives_during_the_step_of_another_thread(bench):
     async with working(bench.app):
         job = await bench.app.enqueue(flow)
         await signal_once_awaited(bench, job)
-        assert await bench.app.result(job, timeout_s=WAIT_S) == [True, "yes"]
+        assert await bench.app.result(job, timeout_s=WAIT_S) == (True, "yes")
 
 
 async def test_a_wait_does_not_hide_a_stalled_step(bench, monkeypatch):

@@ -185,7 +185,7 @@ async def test_a_signal_that_comes_in_time_waits_for_a_slot_beyond_the_timeout(b
         app.job(shape.__name__, limit=1, max_tries=1)(flow)
     async with working(app):
         for job in [await app.enqueue(shape.__name__) for shape in program.TIMED]:
-            assert await app.result(job, timeout_s=WAIT_S) == ["yes", False, 1]
+            assert await app.result(job, timeout_s=WAIT_S) == ("yes", False, 1)
 
 
 @pytest.mark.ci
@@ -360,7 +360,7 @@ async def test_a_long_conversation_is_not_replayed_for_each_turn_and_lets_other_
             await count_is(bench, "steps WHERE type = 'receive'", turn + 1)
             await bench.app.result(await bench.app.enqueue(chat, 0), timeout_s=WAIT_S)
             await bench.app.send(job, "chat", turn)
-        assert await bench.app.result(job, timeout_s=WAIT_S) == [[0, 1, 2], 1]
+        assert await bench.app.result(job, timeout_s=WAIT_S) == ([0, 1, 2], 1)
 
 
 async def test_both_test_queues_suspend_an_idle_run_and_replay_it_on_changed_code(bench, monkeypatch):
@@ -379,7 +379,7 @@ async def test_both_test_queues_suspend_an_idle_run_and_replay_it_on_changed_cod
         await run(for_s=86400)
         await app.signal(job, "go", "yes")
         await run()
-        assert await app.result(job, timeout_s=WAIT_S) == ["yes", 2]
+        assert await app.result(job, timeout_s=WAIT_S) == ("yes", 2)
 
     await check(lambda **options: drain(app, **options))
     with in_memory(app) as queue:

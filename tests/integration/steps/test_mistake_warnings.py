@@ -41,7 +41,7 @@ PROGRAM = """
         return price * 2
 """
 TASKS = ("coroutine", "process", "thread")
-EVENTS = ("replay repeats an enqueue", "step not committed", "step result changes")
+EVENTS = ("replay repeats an enqueue", "step not committed")
 
 
 @pytest.mark.ci
@@ -59,7 +59,7 @@ def test_each_job_warns_once_although_each_run_has_another_worker(site):
         worker.signal(SIGTERM)
         assert worker.status() == 0, worker.err
         logged += [json.loads(line) for line in (worker.out + worker.err).splitlines() if line.startswith("{")]
-    assert site.outcomes("kind <> 'mail'") == [("done", "12.5012.50")] * 3
+    assert site.outcomes("kind <> 'mail'") == [("done", "25.00")] * 3
     assert site.sql("SELECT count(*) FROM rota.jobs WHERE kind = 'mail'") == [(12,)]
     assert site.sql("TABLE ledger") == []
     expected = [(task, event) for task in TASKS for event in EVENTS]
