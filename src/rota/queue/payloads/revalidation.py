@@ -14,9 +14,8 @@ two questions about each field of a record:
 from collections.abc import Mapping, Set
 from contextlib import suppress
 from numbers import Number
-from typing import Any, Final
+from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from rota.errors import PayloadError
@@ -29,12 +28,9 @@ from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note, checksum_of, note
 from rota.queue.payloads.note_reader import read_part
 from rota.queue.payloads.partial_validation import copied
 from rota.queue.payloads.plans import ANY, Plan
-from rota.queue.payloads.scalars import ATOMS, STANDARD, are_distinct, are_equal, to_builtin
-from rota.queue.payloads.survey import Survey
+from rota.queue.payloads.scalars import ATOMS, are_distinct, are_equal, to_builtin
+from rota.queue.payloads.survey import Survey, noted_attribute
 from rota.queue.payloads.untyped import UTF_8
-
-_ATTRIBUTE: Final = ANY.of(int)
-"""A plan under which a scalar gets its `type` and no `kind`."""
 
 
 class Revalidation:
@@ -104,7 +100,7 @@ class Revalidation:
             again = _built_again(cls, fields)
         others = records.fields_of(again) or {}
 
-        note = replace(surveyed, parts={}, rules={}, changed={})
+        note = replace(surveyed, parts={}, rules={}, changed={}, attributes={})
         stored = records.as_object(cls, json)
         doubtful = _private_data(value, again)
         self._models_around += records.is_pydantic(cls)
@@ -160,12 +156,7 @@ class Revalidation:
         elif self._is_finished:
             # Any attribute may be derived. Only numbers are noted, because text may be a secret.
             names = [name for name, value in own.items() if isinstance(value, Number)]
-        note.attributes = dict.fromkeys(names)
-        for name in names:
-            with suppress(PayloadError):
-                stored = msgspec.json.decode(encode(own[name]))
-                if type(own[name]) in STANDARD or are_equal(own[name], stored):
-                    note.attributes[name] = stored, Survey(in_jsonb=False, in_full=True).note(own[name], _ATTRIBUTE)
+        note.attributes = {name: noted_attribute(own[name]) for name in names}
         if names and not self._is_finished:
             # They follow from all fields, so any edit of the record outdates them.
             note.checksum = checksum_of(json)

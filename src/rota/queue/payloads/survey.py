@@ -19,12 +19,13 @@ from uuid import UUID
 import msgspec
 from msgspec.structs import replace
 
+from rota.errors import PayloadError
 from rota.queue.payloads import classes, records
-from rota.queue.payloads.codec import is_secret, parts, to_json
+from rota.queue.payloads.codec import encode, is_secret, parts, to_json
 from rota.queue.payloads.dict_order import note_on_keys
 from rota.queue.payloads.note import ANY_VALUE, DEPTH_MAX, NO_NOTE, Note, checksum_of, note_on_parts
 from rota.queue.payloads.plans import ANY, Plan, Shape
-from rota.queue.payloads.scalars import ATOMS, are_equal, to_builtin
+from rota.queue.payloads.scalars import ATOMS, STANDARD, are_equal, to_builtin
 
 type Notes = Note | list[Note]
 """The note that all values of a column share, or one for each."""
@@ -309,7 +310,7 @@ class Survey:
             self.to_validate.append(values)
             self._in_validated = True
         self.has_code |= layout.has_code
-        self.has_doubts |= layout.has_doubts or (layout.has_hooks and bool(records.attributes_of(values[0])))
+        self.has_doubts |= layout.has_doubts
         self.trusts_eq &= layout.has_full_eq
         if plan.is_any or cls not in plan.classes:
             self.has_undeclared = True
@@ -330,7 +331,21 @@ class Survey:
             if notes is not NO_NOTE:
                 columns[key] = notes
         self._in_model, self._in_validated = was_in_model, was_in_record
-        return _rows(_with_unset(own, values, layout) if layout.is_model else own, columns, len(values))
+        notes = _with_unset(own, values, layout) if layout.is_model else own
+        if layout.has_hooks and not self.is_validated:
+            notes = [self._with_attributes(note, value) for note, value in zip(_listed(notes), values, strict=False)]
+        return _rows(notes, columns, len(values))
+
+    def _with_attributes(self, note: Note, record: Any) -> Note:
+        """Notes what the hooks of a record may have derived from its fields, if they will not run again to show it."""
+        attributes = records.attributes_of(record)
+        # Only numbers are noted like this, because text may be a secret.
+        are_numbers = all(type(value) in (bool, int, float, Decimal) for value in attributes.values())
+        if not are_numbers or getattr(record, "__pydantic_private__", None):
+            self.has_doubts = True
+        elif attributes:
+            return replace(note, attributes={name: noted_attribute(value) for name, value in attributes.items()})
+        return note
 
     def _with_extras(self, own: Note, fields: _Fields, model: Any, layout: _Layout) -> tuple[Note, _Fields]:
         """Adds the fields that the class of a model does not name."""
@@ -416,6 +431,18 @@ _layout_of: Final = functools.lru_cache(maxsize=1024)(_Layout)
 def _shape_of_values(cls: type) -> Shape:
     shape = ANY.of(cls).shape
     return Shape.SCALAR if shape is Shape.ANY else shape
+
+
+def noted_attribute(value: Any) -> tuple[Any, Note] | None:
+    """Returns the entry in `attributes` of a note: the JSON and the note of a value, or None if they lose it."""
+    try:
+        stored = msgspec.json.decode(encode(value))
+    except PayloadError:
+        return None
+    if type(value) not in STANDARD and not are_equal(value, stored):
+        return None
+    # Under this plan, a scalar gets its `type` and no `kind`.
+    return stored, Survey(in_jsonb=False, in_full=True).note(value, ANY.of(int))
 
 
 def _fields(record: Any) -> dict[str, Any]:
