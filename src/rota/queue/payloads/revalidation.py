@@ -23,7 +23,6 @@ from rota.queue.payloads import received, records
 from rota.queue.payloads.codec import encode, is_secret
 from rota.queue.payloads.decoders import INVALID, converted
 from rota.queue.payloads.losses import PASSED_ON, Lost
-from rota.queue.payloads.model_checks import passes_checks
 from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note, checksum_of, note_on_parts
 from rota.queue.payloads.note_reader import read_part
 from rota.queue.payloads.partial_validation import copied
@@ -31,6 +30,7 @@ from rota.queue.payloads.plans import ANY, Plan
 from rota.queue.payloads.scalars import ATOMS, are_distinct, are_equal, to_builtin
 from rota.queue.payloads.survey import Survey, noted_attribute
 from rota.queue.payloads.untyped import UTF_8
+lazy from rota.queue.payloads.model_checks import passes_checks
 
 
 class Revalidation:
@@ -61,7 +61,8 @@ class Revalidation:
         if note.lost or (note is NO_NOTE and type(value) is type(stored) and are_equal(value, stored)):
             return note
         if records.fields_of(value) is not None:
-            return self._record(note, value, stored, again, plan)
+            # A record without a note is nested too deep for one.
+            return note if note is NO_NOTE else self._record(note, value, stored, again, plan)
         is_mapping = type(stored) is dict and isinstance(value, Mapping)
         is_array = type(stored) is list and isinstance(value, records.ARRAYS)
         if not (is_mapping or is_array) or len(value) != len(stored):
@@ -114,7 +115,8 @@ class Revalidation:
             if part is not NO_NOTE:
                 note.parts[key] = part
             is_valid = are_equal(item, others.get(name, INVALID))
-            if part.lost or arrives(item, read_part(part, stored[key], field, keep=True), field):
+            is_kept_model = records.is_pydantic(type(item)) and part.rules and field.allows(type(item))
+            if part.lost or is_kept_model or arrives(item, read_part(part, stored[key], field, keep=True), field):
                 note.rules[name] = records.field_rules(cls).get(name, 0)
                 if not is_valid:
                     # Finished work is not edited, so the items of a list can share their note.
@@ -190,6 +192,8 @@ def arrives(sent: Any, got: Any, plan: Plan) -> bool:
     """
     if type(sent) in ATOMS and type(got) is type(sent):
         return bool(sent == got)
+    if type(sent) in (dict, list) and type(got) is type(sent) and not plan.record_classes and are_equal(sent, got):
+        return True
     if got is INVALID or isinstance(sent, Lost):
         return False
     if isinstance(got, Lost) or not plan.allows(type(sent)):

@@ -11,7 +11,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timezone
 from decimal import Decimal
 from itertools import chain, islice, repeat
-from operator import attrgetter, is_not, itemgetter
+from operator import attrgetter, is_not
 from types import NoneType
 from typing import Any, Final
 from uuid import UUID
@@ -23,22 +23,18 @@ from rota.errors import PayloadError
 from rota.queue.payloads import classes, records
 from rota.queue.payloads.codec import encode, is_secret, parts, to_json
 from rota.queue.payloads.dict_order import note_on_keys
-from rota.queue.payloads.note import ANY_VALUE, DEPTH_MAX, NO_NOTE, Note, checksum_of, note_on_parts
+from rota.queue.payloads.layouts import Fields, Layout, field_of, form_of, layout_of, with_unset
+from rota.queue.payloads.note import DEPTH_MAX, NO_NOTE, Note, note_on_parts
 from rota.queue.payloads.plans import ANY, Plan, Shape
 from rota.queue.payloads.scalars import ATOMS, STANDARD, are_equal, to_builtin
 
 type Notes = Note | list[Note]
 """The note that all values of a column share, or one for each."""
 
-type _Fields = Sequence[tuple[str, str, Plan]]
-"""The name, the key in JSON and the plan of some fields."""
-
 _ABSENT: Final = frozenset({NoneType, msgspec.UnsetType})
 _PLAIN: Final = ATOMS | _ABSENT
 _SCALARS: Final = frozenset({Decimal, UUID, date, datetime})
 _BINARY: Final = (bytes, bytearray, memoryview)
-_UNSET_VARIANTS_MAX: Final = 256
-"""The most sets of given fields that are remembered for a model."""
 _COLUMNS_MIN: Final = 4
 """With fewer rows than this, all cells of the same type form one column."""
 
@@ -83,7 +79,7 @@ class Survey:
         self.has_rules = self.is_new = self.has_losses = self.has_code = self.has_doubts = self.has_undeclared = False
         self.is_json = self.trusts_eq = True
         self.to_validate: list[Sequence[Any]] = []
-        # pydantic writes some values in a model in a form of its own.
+        # Where the walk is: in a model, in a dict that is input for one, and in a record of `to_validate`.
         self._in_model = self._for_model = self._in_validated = False
 
     def note(self, value: Any, plan: Plan) -> Note:
@@ -101,6 +97,7 @@ class Survey:
         present = set(map(type, values))
         if len(present) == 1 and plan.cls in present and plan.cls in _SCALARS:
             # This is the usual case, which needs none of the decisions below.
+            self.is_json = False
             note = _note_on_scalar(plan.cls if in_full else None, None)
             return self._in_zones(note, values) if plan.cls is datetime else note
         if self._in_model and float in present:
@@ -137,7 +134,7 @@ class Survey:
             self._for_model = False
             return notes
         describe = self._records if shape is Shape.RECORD else self._mappings
-        if len(values) == 1 or (shape is Shape.RECORD and _layout_of(cls).is_regular):
+        if len(values) == 1 or (shape is Shape.RECORD and layout_of(cls).is_regular):
             return describe(values, plan, depth + 1, in_full)
         keys = list(map(tuple, values if shape is Shape.MAPPING else map(_fields, values)))
         if keys.count(keys[0]) == len(keys) and (shape is Shape.RECORD or _are_strings(keys[0])):
@@ -175,11 +172,8 @@ class Survey:
             plain = list(map(_to_plain, values))
             if all(map(is_not, plain, values, strict=True)):
                 return self._column(plain, plan, depth, in_full)
-        if (
-            issubclass(cls, _BINARY)
-            and not plan.is_any
-            and ((self._for_model and not self._in_model) or _takes_only_text(plan))
-        ):
+        is_model_input = self._for_model and not self._in_model
+        if issubclass(cls, _BINARY) and not plan.is_any and (is_model_input or _takes_only_text(plan)):
             return self.lost("base64")
         if classes.restored_class(cls) is None or (self._in_model and issubclass(cls, _BINARY)):
             self.has_doubts = True
@@ -302,7 +296,7 @@ class Survey:
     def _records(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
         """Returns the notes on records of one class that have the same fields."""
         cls: Any = type(values[0])
-        layout = _layout_of(cls)
+        layout = layout_of(cls)
         in_full = in_full or layout.runs_code or (layout.is_model and not self.is_validated)
         self.has_rules |= in_full
         was_in_record = self._in_validated
@@ -316,7 +310,7 @@ class Survey:
             self.has_undeclared = True
             # pydantic may write only the fields of the declared class.
             self.has_doubts |= self._in_model and not plan.is_any
-        own, fields = _form_of(cls, plan, in_full, self.as_input, self.is_validated)
+        own, fields = form_of(cls, plan, in_full, self.as_input, self.is_validated)
         if own.kind or own.bases:
             self.is_new = True
             classes.written_kind(cls)
@@ -327,11 +321,11 @@ class Survey:
         self._in_model |= layout.is_model
         columns: dict[str, Notes] = {}
         for name, key, field in fields:
-            notes = self._column(_field_of(values, name, layout), field, depth, in_full)
+            notes = self._column(field_of(values, name, layout), field, depth, in_full)
             if notes is not NO_NOTE:
                 columns[key] = notes
         self._in_model, self._in_validated = was_in_model, was_in_record
-        notes = _with_unset(own, values, layout) if layout.is_model else own
+        notes = with_unset(own, values, layout) if layout.is_model else own
         if layout.has_hooks and not self.is_validated:
             notes = [self._with_attributes(note, value) for note, value in zip(_listed(notes), values, strict=False)]
         return _rows(notes, columns, len(values))
@@ -347,7 +341,7 @@ class Survey:
             return replace(note, attributes={name: noted_attribute(value) for name, value in attributes.items()})
         return note
 
-    def _with_extras(self, own: Note, fields: _Fields, model: Any, layout: _Layout) -> tuple[Note, _Fields]:
+    def _with_extras(self, own: Note, fields: Fields, model: Any, layout: Layout) -> tuple[Note, Fields]:
         """Adds the fields that the class of a model does not name."""
         extras = list(model.model_extra or ())
         if own.rules:
@@ -355,76 +349,6 @@ class Survey:
         if extras and self.in_jsonb:
             own = replace(own, order=note_on_keys((*layout.names, *extras)).order)
         return own, [*fields, *((name, name, ANY) for name in extras)]
-
-
-@functools.lru_cache(maxsize=4096)
-def _form_of(cls: Any, plan: Plan, in_full: bool, as_input: bool, is_validated: bool) -> tuple[Note, _Fields]:
-    """Returns the note on every record of a class in one place, and its fields that may need a note."""
-    layout = _layout_of(cls)
-    is_declared = cls in plan.classes and not plan.is_any
-    own = Note(type=layout.name, bases=() if is_declared else classes.bases_of(cls))
-    if plan.is_open and plan.allows(cls):
-        own.kind = classes.kind_of(cls)
-    if in_full:
-        own.rules = {name: records.field_rules(cls).get(name, 0) for name in layout.names}
-        own.lacks_hooks = not layout.has_hooks
-        if not is_validated and layout.runs_code:
-            own.changed = dict.fromkeys(plan.of(cls).converted_fields & own.rules.keys(), ANY_VALUE)
-    elif is_declared and not (layout.is_model or own.kind):
-        own = NO_NOTE
-    plans = ANY.of(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
-    fields = [(name, records.usual_key(cls, name, as_input=as_input), plans[name]) for name in layout.names]
-    # The validation of a model checks its simple fields.
-    return own, [one for one in fields if in_full or not (layout.is_model and one[2].needs_no_note)]
-
-
-class _Layout:
-    """What the survey needs to know about a record's class for each column.
-
-    Attributes:
-        names: The fields that are stored.
-        is_regular: Whether its instances have the same fields.
-        has_code: Whether decoding an instance may change it.
-    """
-
-    def __init__(self, cls: Any) -> None:
-        self.name = records.name_of(cls)
-        self.names = records.stored_fields(cls)
-        self.is_model = records.is_pydantic(cls)
-        self.is_regular = not self.is_model or cls.model_config.get("extra") != "allow"
-        self.has_hooks = records.has_hooks(cls)
-        self.runs_code = ANY.of(cls).runs_code
-        self.has_code = self.runs_code or not all(field.parameter for field in records.fields(cls).values())
-        self.has_doubts = records.has_serializers(cls) or (not self.is_model and records.instructs_pydantic(cls))
-        self.has_full_eq = records.compares_all_fields(cls)
-        self._unset: dict[frozenset[str], tuple[dict[str, Any], dict[str, int]]] = {}
-
-    def unset_of(self, model: Any) -> dict[str, int]:
-        """Returns the `unset` of a model's note. A field that has its constant default gets that checksum."""
-        given = frozenset(model.__pydantic_fields_set__)
-        known = self._unset.get(given)
-        try:
-            if known is not None and known[0].items() <= model.__dict__.items():
-                return known[1]
-        except Exception:  # A value such as a NumPy array may have no truth value.
-            known = None
-        cls: Any = type(model)
-        unset = {name: field for name, field in records.fields(cls).items() if name not in given}
-        constant = {name: field for name, field in unset.items() if not (field.is_generated or field.is_required)}
-        defaults = {name: one.factory() if one.factory else one.default for name, one in constant.items()}
-        checksums = dict.fromkeys(unset, ANY_VALUE)
-        if self.has_doubts:
-            defaults = {}
-        if not are_equal(defaults, {name: model.__dict__.get(name) for name in defaults}):
-            return checksums
-        stored = records.as_object(cls, msgspec.json.decode(to_json(model))) if defaults else {}
-        checksums |= {name: checksum_of(stored.get(records.key_of(cls, name, stored) or name)) for name in defaults}
-        if len(self._unset) < _UNSET_VARIANTS_MAX:
-            self._unset[given] = defaults, checksums
-        return checksums
-
-
-_layout_of: Final = functools.lru_cache(maxsize=1024)(_Layout)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -447,29 +371,6 @@ def noted_attribute(value: Any) -> tuple[Any, Note] | None:
 
 def _fields(record: Any) -> dict[str, Any]:
     return records.fields_of(record) or {}
-
-
-def _field_of(values: Sequence[Any], name: str, layout: _Layout) -> list[Any]:
-    """Returns one field of each record, or None if it is not set."""
-    try:
-        if layout.is_model:
-            return list(map(itemgetter(name), map(vars, values)))
-        return list(map(attrgetter(name), values))
-    except AttributeError, KeyError:
-        return [_fields(value).get(name) for value in values]
-
-
-def _with_unset(own: Note, models: Sequence[Any], layout: _Layout) -> Notes:
-    """Adds the fields that were not given to the note on some models."""
-    notes = []
-    by_checksums: dict[int, Note] = {}
-    for model in models:
-        checksums = layout.unset_of(model)
-        note = by_checksums.get(id(checksums))
-        if note is None:
-            note = by_checksums[id(checksums)] = replace(own, unset=checksums)
-        notes.append(note)
-    return notes[0] if len(by_checksums) == 1 else notes
 
 
 @functools.lru_cache(maxsize=1024)

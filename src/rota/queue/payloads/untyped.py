@@ -6,11 +6,13 @@ The note is turned into a function once, because the items of a long list share 
 import functools
 import re
 from collections import defaultdict, deque, namedtuple
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from datetime import datetime, time, timedelta
 from typing import Any, Final
 lazy from zoneinfo import ZoneInfo
+
+import msgspec
 
 from rota.queue.payloads import classes, records
 from rota.queue.payloads.decoders import INVALID, build_container, converted
@@ -65,7 +67,7 @@ class Restorers:
         if of_class is None:
             return self._for_json(note, plan)
         if of_class.shape is Shape.SCALAR:
-            return functools.partial(as_scalar, of_class, note)
+            return _for_scalar(of_class, note)
         if of_class.shape is Shape.RECORD:
             return lambda stored: None if stored is None else self._read_record(cls, note, stored)
         restore = self._for_json(note, plan)
@@ -111,16 +113,26 @@ class Restorers:
                     entries[key] = self.of(note.each, plan.entry(key))(entries[key])
             if note.keys is None:
                 return entries
+            if not note.keys.parts and (keys := self._all_keys(note.keys.part(""), entries, plan.keys)) is not INVALID:
+                return dict(zip(keys, entries.values(), strict=True))
             return {self.key(note.keys.part(key), key, plan.keys): item for key, item in entries.items()}
 
         return restore
 
     def key(self, note: Note, stored: str, plan: Plan, got: Any = INVALID) -> Any:
         """Restores the key of a mapping. `got` is what its annotation has made of it."""
-        cls = self._find_class(note, plan) if note.kind and plan.is_open else None
-        if cls is not None and (keys := converted(_keys_of(cls), {stored: None})) is not INVALID:
-            (got,) = keys
+        keys = self._all_keys(note, [stored], plan)
+        if keys is not INVALID:
+            return keys[0]
         return stored if got is INVALID else in_zone(got, note.zone)
+
+    def _all_keys(self, note: Note, stored: Collection[str], plan: Plan) -> Any:
+        """Returns the keys in their noted class, or `INVALID` if they have none, or do not all fit it."""
+        cls = self._find_class(note, plan) if note.kind and plan.is_open else None
+        keys = INVALID if cls is None else converted(_keys_of(cls), dict.fromkeys(stored))
+        if keys is INVALID or len(keys) != len(stored):
+            return INVALID
+        return [in_zone(key, note.zone) for key in keys]
 
 
 @functools.lru_cache(maxsize=1024)
@@ -136,6 +148,20 @@ def _in_order(ordered: Mapping[str, None], stored: Any) -> Any:
     if len(result) == len(stored):
         return result
     return {key: item for key, item in result.items() if key in stored}
+
+
+def _for_scalar(plan: Plan, note: Note) -> Restore:
+    """Returns `as_scalar` for one note, with a shortcut for the usual classes."""
+    if plan.cls not in STANDARD or note.zone or note.argument:
+        return functools.partial(as_scalar, plan, note)
+
+    def restore(stored: Any) -> Any:
+        try:
+            return msgspec.convert(stored, plan.cls)
+        except msgspec.ValidationError:
+            return as_scalar(plan, note, stored)
+
+    return restore
 
 
 def as_scalar(plan: Plan, note: Note, stored: Any) -> Any:

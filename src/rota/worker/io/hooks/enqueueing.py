@@ -28,11 +28,11 @@ from rota.queue.new_job import (
     with_payload,
     with_tenant,
 )
-from rota.queue.payloads.edits import edited_note
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
+lazy from rota.queue.payloads.edits import edited_note
 
 SLOW_S: Final = 10.0
 """A step of an enqueue middleware that takes this long is logged."""
