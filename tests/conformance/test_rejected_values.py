@@ -4,6 +4,7 @@ from dataclasses import asdict
 
 import pytest
 
+from rota.queue.arguments import signals
 from rota.queue.arguments.signals import UNREAD_BYTES_MAX, UNREAD_MAX
 from rota.queue.job import Outcome
 from rota.queue.steps import RESULT_BYTES_MAX, Discard, StepType, Wait
@@ -84,6 +85,22 @@ async def test_the_oldest_value_is_deleted_beyond_the_limit_on_their_number(queu
     assert await values(queue, lease.job_id) == ["1"] * (UNREAD_MAX - 1) + ["2"]
     await reject(queue, lease, "3", tries=3)
     assert await values(queue, lease.job_id) == ["1"] * (UNREAD_MAX - 2) + ["2", "3"]
+
+
+async def test_the_sizes_of_the_values_add_up_to_their_limit(queue, monkeypatch):
+    lease = await started(queue)
+    await reject(queue, lease, "1")
+    await reject(queue, lease, "2", tries=2)
+    # Leave room for one more byte, without sending large values.
+    if queue.memory is not None:
+        monkeypatch.setattr(signals, "UNREAD_BYTES_MAX", 3)
+    else:
+        enlarge = "UPDATE rota.rejected_values SET bytes_total = bytes_total + $1 WHERE number = 2"
+        await queue.inner.database.fetch(enlarge, UNREAD_BYTES_MAX - 3)
+    await reject(queue, lease, "3", tries=3)
+    assert await values(queue, lease.job_id) == ["1", "2", "3"]
+    await reject(queue, lease, "4", tries=4)
+    assert await values(queue, lease.job_id) == ["2", "3", "4"]
 
 
 @pytest.mark.ci

@@ -1,6 +1,11 @@
 """What schema/previous_release.sql does for the programs of the last release, and refuses to older ones."""
 
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
 import pytest
+
+from tests.integration.programs import until
 
 
 @pytest.mark.parametrize(("program", "state"), [("0068", "queued"), ("0080", "leased")])
@@ -43,3 +48,27 @@ def test_only_a_new_worker_claims_a_job_with_a_new_value(migrated_dsn, psql, cha
         claim = "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 2"
         psql(migrated_dsn, f"SET rota.program = '{program}'; {claim}")
         assert psql(migrated_dsn, "SELECT state FROM rota.open_jobs") == state
+
+
+def test_a_new_signal_during_the_claim_of_its_worker_is_hidden_from_that_run(migrated_dsn, psql):
+    """A run loads only the steps that have a number."""
+    scene = """
+        INSERT INTO rota.servers (holder, host, pid, version, role, kinds, running, passes, draining, started_at,
+                                  seen_at, program)
+        VALUES ('old', 'web', 1, '0.7.0', 'all', '{}', '{}', '{}', false, now(), now(), 80);
+        SELECT rota.write_wait(id, 0, 'go', 1, 'wait', 'infinity', now()) FROM rota.enqueue('work')
+    """
+    claim = """
+        SET rota.program = '0080';
+        SELECT FROM rota.open_jobs FOR UPDATE SKIP LOCKED;
+        UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, leased_by = 'old'
+    """
+    signal = f"SELECT rota.offer_signal(id, 'go', '1', {NEW}, NULL) FROM rota.open_jobs"
+    blocked = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
+    psql(migrated_dsn, scene)
+    with ThreadPoolExecutor(1) as pool, psycopg.connect(migrated_dsn) as worker:
+        worker.execute(claim)
+        sent = pool.submit(psql, migrated_dsn, signal)
+        until(lambda: sent.done() or psql(migrated_dsn, blocked), "the signal is stored or waits for the claim")
+    sent.result()
+    assert psql(migrated_dsn, "SELECT state, number IS NULL FROM rota.steps") == "done|t"

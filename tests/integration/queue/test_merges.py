@@ -106,6 +106,16 @@ async def test_the_items_of_an_only_argument_keep_their_notes(program):
     assert [list(row) for row in got.rows] == [["zz", "a"], ["a", "zz"]]
 
 
+async def test_a_list_that_is_left_out_keeps_the_notes_of_the_earlier_items(program):
+    app, start = program
+    collect, calls = collecting(app, list[Patch] | None)
+    drain = start()
+    await collect.aenqueue([Patch(title="a")])
+    await collect.aenqueue(None)
+    await drain()
+    assert [[patch.model_dump(exclude_unset=True) for patch in call] for call in calls] == [[{"title": "a"}]]
+
+
 @pytest.mark.parametrize("cls", [Edits, RootModel[list[Patch | Urgent]]])
 async def test_the_items_keep_their_classes(program, cls):
     app, start = program
@@ -159,6 +169,25 @@ async def test_a_merge_passes_through_middleware(program, edits):
         await collect.aenqueue(Data([number], (0, number)))
     await drain()
     assert calls == [Data([1, 2], (edits, 2))]
+
+
+async def test_a_merge_key_from_middleware_merges_by_the_type_of_the_payload(program):
+    (app, start), calls = program, []
+
+    @app.task(max_tries=1)
+    async def collect(items: Data) -> None:
+        calls.append(items)
+
+    @app.enqueue_middleware
+    def add_key(job):
+        job.dedupe = KEY
+        yield
+
+    drain = start()
+    for number in (1, 2):
+        await collect.aenqueue(Data([number], (0, number)))
+    await drain()
+    assert calls == [Data([1, 2], (0, 2))]
 
 
 def test_a_merge_without_a_list_is_refused():
