@@ -31,7 +31,7 @@ CACHED_MAX: Final = 4096
 REASON_CHARS_MAX: Final = 1000
 """The longest stored reason for rejecting a value, which may quote that value."""
 
-_ANY: Final = decoder(Any)
+_ANY: Final = decoder(Any, catches_all=True)
 _encode: Final = functools.partial(encode, bytes_max=RESULT_BYTES_MAX, as_text=True)
 
 # The receipt in the result of `ctx.run` is declared only as a protocol.

@@ -3,6 +3,8 @@
 import json
 import os
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from typing import Any
 from uuid import uuid4
 
 import argon2
@@ -13,6 +15,8 @@ from rota.cli.main import app
 from rota.console.accounts.io import passwords
 from rota.queue.conditions import Conditions
 from rota.queue.job import ClaimRequest, NewJob, Outcome
+from rota.queue.new_job import build_job
+from rota.queue.payloads.noted import decoder, noted
 from rota.queue.periodic import Declared, PutPeriodic
 from rota.runners.agent.io.pause import is_paused
 from tests.integration.rota_calls import at
@@ -91,6 +95,17 @@ def test_a_payload_is_corrected_and_a_sleep_is_ended(rota, dsn, psql):
     rota("jobs wake", sleeping, "nap")
     due = "SELECT kind, payload->>'to' FROM rota.jobs WHERE state = 'queued' AND run_after <= now() ORDER BY kind"
     assert psql(dsn, due).splitlines() == ["mail|ada", "order|"]
+
+
+def test_a_correction_keeps_the_types_of_the_items_that_remain(rota, dsn, psql):
+    async def prepare(store):
+        await store.enqueue(build_job("price", {"items": [Decimal(1), "007", Decimal(2)]}))
+        (job,) = await store.claim([ClaimRequest("price", 1, 300.0, 3)], holder=HOLDER)
+        return await Run(store, job.lease).end(Outcome.FAILED)
+
+    rota("jobs correct", at(dsn, prepare), '{"items": ["007", "2"]}')
+    payload, notes = psql(dsn, "SELECT payload, payload_notes FROM rota.jobs").split("|")
+    assert decoder(Any)(noted(payload, notes)) == {"items": ["007", Decimal(2)]}
 
 
 def test_a_retry_includes_dependents_and_a_cancellation_children(rota, dsn):

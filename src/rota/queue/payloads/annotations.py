@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+import sys
 import types
 import typing
 from annotationlib import Format
@@ -39,10 +40,15 @@ def resolve(annotation: Any, *, function: Callable[..., Any]) -> Any:
         inner = inspect.unwrap(inner.func)
     if not hasattr(inner, "__globals__"):
         inner = inspect.unwrap(type(inner).__call__)
+    return _evaluated(annotation, getattr(inner, "__globals__", {}), _closure_of(inner))
+
+
+def _evaluated(annotation: Any, global_names: dict[str, Any], local_names: dict[str, Any]) -> Any:
+    """Replaces the quoted names in an annotation."""
     # `get_type_hints` evaluates all annotations of an object, so it gets an object that has only this one.
     holder = types.SimpleNamespace(__annotations__={"value": annotation})
-    names = getattr(inner, "__globals__", {}), _closure_of(inner)
-    return typing.get_type_hints(holder, *names, include_extras=True, format=Format.FORWARDREF)["value"]
+    hints = typing.get_type_hints(holder, global_names, local_names, include_extras=True, format=Format.FORWARDREF)
+    return hints["value"]
 
 
 def _closure_of(function: Any) -> dict[str, Any]:
@@ -92,7 +98,8 @@ def is_alias(annotation: Any) -> bool:
 
 def _value_of_alias(annotation: Any) -> Any:
     try:
-        return substituted(annotation.__value__, annotation)
+        module = sys.modules.get((typing.get_origin(annotation) or annotation).__module__)
+        return substituted(_evaluated(annotation.__value__, getattr(module, "__dict__", {}), {}), annotation)
     except NameError:
         return Any
 
@@ -143,7 +150,9 @@ of_fields: Final[Callable[[Any], Mapping[str, Any]]] = functools.lru_cache(maxsi
 
 @functools.lru_cache(maxsize=1024)
 def is_record(cls: Any) -> bool:
-    """Returns whether this is a dataclass, a Struct, an attrs class or a pydantic model."""
+    """Returns whether this is a dataclass, a Struct, an attrs class or a pydantic model, and no container."""
+    if issubclass(cls, dict | list | tuple | set):
+        return False
     if dataclasses.is_dataclass(cls) or issubclass(cls, msgspec.Struct):
         return True
     return hasattr(cls, "__attrs_attrs__") or hasattr(cls, "__pydantic_fields_set__")

@@ -8,6 +8,7 @@ import functools
 import importlib
 import importlib.util
 import sys
+import typing
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
@@ -32,6 +33,7 @@ STANDARD_KINDS: Final[dict[str, Any]] = {
 }
 """The classes that a note names without a module."""
 _STANDARD_NAMES: Final = {cls: name for name, cls in STANDARD_KINDS.items()}
+_OTHER_TYPES: Final = {"Any": Any, "Union": typing.Union, "bool": bool, "None": type(None), "...": ...}
 _written: Final[WeakValueDictionary[str, type]] = WeakValueDictionary()
 
 
@@ -39,13 +41,24 @@ class ClassNotFound(Unfit):
     """A value has a class of this program that this process has not imported."""
 
     def __init__(self, name: str) -> None:
-        super().__init__(f"It has a {name}, which this process has not imported. Import it where the task is declared")
+        super().__init__(
+            f"It has a {name}, which this process has not imported. "
+            "Define the class at the top level of a module, and import that where the task is declared"
+        )
 
 
 @functools.lru_cache(maxsize=1024)
 def kind_of(cls: type) -> str:
     """Returns the name of a class in the `kind` of a note."""
-    return _STANDARD_NAMES.get(cls) or f"{records.module_of(cls)}:{cls.__qualname__}"
+    module = records.module_of(cls)
+    if module == "__main__":
+        # Another process may import the script as a module.
+        module += "." + _file_stem(sys.modules.get(cls.__module__))
+    return _STANDARD_NAMES.get(cls) or f"{module}:{cls.__qualname__}"
+
+
+def _file_stem(module: Any) -> str:
+    return Path(getattr(module, "__dict__", {}).get("__file__") or "").stem
 
 
 def written_kind(cls: type) -> str:
@@ -81,7 +94,7 @@ def undeclared_class(kind: str) -> Any:
         return STANDARD_KINDS[kind]
     cls = imported_class(kind) or _created_class(kind)
     if cls is None and kind.endswith("]"):
-        # This process has not given a generic model these type arguments yet.
+        # This generic model has a type argument that is not a class, and that this process has not given it yet.
         return undeclared_class(kind.partition("[")[0])
     if cls is None or restored_class(cls) is not cls or _imports_by_name(cls):
         return None
@@ -128,7 +141,31 @@ def _created_class(kind: str) -> Any:
         return written
     below = descendants(object) if written is None else type.__subclasses__(written.__base__ or object)
     named = [cls for cls in below if type.__getattribute__(cls, "__qualname__") == name]
-    return next((cls for cls in reversed(named) if kind_of(cls) == kind), None)
+    return next((cls for cls in reversed(named) if kind_of(cls) == kind or _script_kind(cls) == kind), None)
+
+
+def _script_kind(cls: type) -> str:
+    """Returns the kind that a class has in a process that runs its module as a script."""
+    return f"__main__.{_file_stem(sys.modules.get(cls.__module__))}:{cls.__qualname__}"
+
+
+def description(annotation: Any) -> Any:
+    """Returns a class and its type arguments as nested lists of kinds, or None if one of them is not a class."""
+    generic = getattr(annotation, "__pydantic_generic_metadata__", {})
+    origin = generic.get("origin") or typing.get_origin(annotation)
+    if origin is None:
+        name = next((name for name, one in _OTHER_TYPES.items() if one is annotation), None)
+        return name or (kind_of(annotation) if isinstance(annotation, type) else None)
+    described = [description(one) for one in (origin, *(generic.get("args") or typing.get_args(annotation)))]
+    return described if all(described) else None
+
+
+def from_description(described: Any) -> Any:
+    """Returns the class of a `description`, or None if this process lacks a part of it."""
+    if isinstance(described, str):
+        return _OTHER_TYPES.get(described) or undeclared_class(described)
+    origin, *arguments = map(from_description, described)
+    return None if origin is None or None in arguments else origin[tuple(arguments)]
 
 
 def record_class(name: str | None, decoded_as: type, plan: Plan) -> Any:

@@ -47,10 +47,10 @@ def is_secret(value: Any) -> bool:
     return hasattr(value, "get_secret_value")
 
 
-def _encodable(value: Any, **dump_options: bool) -> Any:
+def _encodable(value: Any, *, as_input: bool = False) -> Any:
     """Converts a value of a type that msgspec does not know."""
     if hasattr(value, "model_dump") and not isinstance(value, type):
-        return value.model_dump(mode="json", **_dump_options(value.__class__), **dump_options)
+        return value.model_dump(mode="json", **_dump_options(value.__class__, as_input))
     if isinstance(value, PurePath):
         return str(value)
     if isinstance(value, deque):
@@ -64,11 +64,12 @@ def _encodable(value: Any, **dump_options: bool) -> Any:
 
 
 @functools.lru_cache(maxsize=1024)
-def _dump_options(model: Any) -> Mapping[str, Any]:
-    """Returns those options that pydantic supports: for lazy strings from 2.11 on, and for subclasses from 2.13 on."""
+def _dump_options(model: Any, as_input: bool) -> Mapping[str, Any]:
+    """Returns the options for a model's dump. Two of them need pydantic 2.11 and 2.13."""
+    newer = {"fallback": _encodable} | ({"polymorphic_serialization": True} if as_input else {})
     parameters = signature_of(model.model_dump).parameters
-    wanted = {"fallback": _encodable, "polymorphic_serialization": True}
-    return {name: option for name, option in wanted.items() if name in parameters}
+    options: dict[str, Any] = {name: option for name, option in newer.items() if name in parameters}
+    return options | {"round_trip": True, "by_alias": False} if as_input else options
 
 
 def _written(value: Any, *, as_input: bool = False) -> Any:
@@ -78,12 +79,11 @@ def _written(value: Any, *, as_input: bool = False) -> Any:
 @functools.lru_cache(maxsize=1024)
 def _writer_of(cls: Any, as_input: bool) -> Callable[[Any], Any]:
     """Like `_encodable`, but lets a plain model write its text itself, which is twice as fast."""
-    options = {"round_trip": True, "by_alias": False} if as_input else {}
     if not is_pydantic(cls) or has_serializers(cls):
-        return functools.partial(_encodable, **options)
+        return functools.partial(_encodable, as_input=as_input)
     # The class may have overridden the method.
     dump = next(vars(base)["model_dump_json"] for base in reversed(cls.__mro__) if "model_dump_json" in vars(base))
-    dump = functools.partial(dump, **_dump_options(cls), **options)
+    dump = functools.partial(dump, **_dump_options(cls, as_input))
     return lambda model: msgspec.Raw(dump(model))
 
 
@@ -109,7 +109,8 @@ def encode(
         what: What to call the value in error messages.
         bytes_max: The limit of the JSON text, in bytes of UTF-8.
         stored_max: The limit once its numbers are written without exponents.
-        as_input: Whether to write pydantic models as input for their own class, without computed fields and aliases.
+        as_input: Whether to write pydantic models as input for their own class, without computed fields and aliases,
+            and with the fields of subclasses.
         as_text: Whether the column has the type text instead of jsonb.
 
     Raises:

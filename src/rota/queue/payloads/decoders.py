@@ -4,6 +4,7 @@ msgspec decodes a whole type where it can, and pydantic its own types. Any other
 its outer level, and passes each part that it does not support to that part's own decoder.
 """
 
+import dataclasses
 import functools
 import re
 import typing
@@ -151,9 +152,7 @@ def needs_pydantic(plan: Plan) -> bool:
 
 
 def _has_own_form(plan: Plan) -> bool:
-    hooks = [type(one) for one in plan.metadata if records.is_validator(one)]
-    has_serializer = any(hook.__module__ != "pydantic.functional_validators" for hook in hooks)
-    return has_serializer or _is_unknown(plan) or (_uses_pydantic(plan) and not msgspec_accepts(plan.annotation))
+    return plan.has_serializer or _is_unknown(plan) or (_uses_pydantic(plan) and not msgspec_accepts(plan.annotation))
 
 
 @functools.lru_cache(maxsize=4096)
@@ -166,6 +165,8 @@ def _is_native(plan: Plan) -> bool:
         is_container = part.shape in (Shape.ARRAY, Shape.MAPPING) and not hasattr(part.cls, "_fields")
         if _is_unknown(part) or (is_container and _container_to_build(part) is not None):
             return False
+        if dataclasses.is_dataclass(part.cls) and part.cls.__new__ is not object.__new__:
+            return False  # msgspec would not initialize its built-in base class, which can crash the process.
         if isinstance(part.source, type) and part.source is not part.bare and part.shape is not Shape.ANY:
             return False  # A protocol
     return msgspec_accepts(plan.annotation)
@@ -281,7 +282,10 @@ def _container_decoder(plan: Plan, outer: tuple[Plan, ...]) -> Decode:
 def build_container(cls: Any, parts: Any) -> Any:
     """Returns a container of this class with the items of a list, or the entries of a dict."""
     if hasattr(cls, "_fields"):
-        return cls._make(parts)
+        # The class may have gained a field with a default.
+        return cls._make(parts) if len(parts) == len(cls._fields) else cls(*parts)
+    if hasattr(cls, "__dataclass_fields__") and isinstance(parts, dict):
+        return cls(**parts)
     if issubclass(cls, defaultdict):
         return cls(None, parts)
     return cls(parts)

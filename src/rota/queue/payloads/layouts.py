@@ -78,6 +78,8 @@ def form_of(cls: Any, plan: Plan, in_full: bool, as_input: bool, is_validated: b
     own = Note(type=layout.name, bases=() if is_declared else classes.bases_of(cls))
     if plan.is_open and plan.allows(cls):
         own.kind = classes.kind_of(cls)
+        if layout.is_model and cls.__pydantic_generic_metadata__["origin"]:
+            own.argument = classes.description(cls)
     if in_full:
         own.rules = {name: records.field_rules(cls).get(name, 0) for name in layout.names}
         own.lacks_hooks = not layout.has_hooks

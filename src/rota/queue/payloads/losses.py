@@ -16,7 +16,7 @@ REASONS: Final = {
     "changed": "changes when it is stored and read back: check its type, serializers and validators",
     "collision": "has keys that become the same string in JSON",
     "depth": f"is nested over {DEPTH_MAX} levels deep, and is not plain JSON",
-    "excluded": "is left out when its record is serialized: use an ordinary field, or do not set it",
+    "excluded": "is left out when its record is serialized: remove `exclude`, or declare the record's own class",
     "private": "is a private attribute, which is not stored: make it a field",
     "secret": MASKED,
     "unknown": "is not a field of the declared class: remove the key, or add the field",
@@ -50,16 +50,9 @@ class Lost:
 
 
 def stand_in(reason: str, name: str | None = None) -> Lost:
-    """Returns what the reader gets for a lost part. Raises `PayloadError` for a secret, whose JSON is asterisks."""
+    """Returns what the reader gets for a lost part."""
     part = "A part" if name is None else f"The field {name!r}"
-    message = f"{part} of a result was not stored, because it {REASONS.get(reason, reason)}."
-    if reason == "secret":
-        raise LostSecret(message)
-    return Lost(message)
-
-
-class LostSecret(PayloadError):
-    """A result has a secret that was not stored."""
+    return Lost(f"{part} of a result was not stored, because it {REASONS.get(reason, reason)}.")
 
 
 def find_loss(note: Note, stored: Any, reasons: Container[str], path: str = "$") -> tuple[str, str] | None:

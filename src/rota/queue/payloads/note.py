@@ -14,7 +14,7 @@ from msgspec import Struct, field
 DEPTH_MAX: Final = 100
 """The parts of a value that are nested deeper get no notes, which keeps the recursion within Python's limit."""
 ANY_VALUE: Final = 0
-"""The checksum of a note that applies to every value of its field."""
+"""The checksum of a note that applies to every value of its field, or to a merged payload."""
 
 
 class Note(Struct, omit_defaults=True):
@@ -28,7 +28,8 @@ class Note(Struct, omit_defaults=True):
         type: The class of a record, or of a scalar in a record that has `rules`.
         kind: The class of a part whose annotation is `Any` or a union; see `classes`.
         bases: The base classes of a record whose own class was not declared.
-        argument: The limit of a deque, the factory of a defaultdict, the fields of a named tuple, or an encoding.
+        argument: The limit of a deque, the factory of a defaultdict, the fields of a named tuple, the type
+            arguments of a generic model, or an encoding.
         lost: Why the part was not stored; see `losses`.
         zone: The name of a datetime's time zone.
         rules: The fields of a record that can be restored without validation, each with a checksum of its rules.
@@ -43,8 +44,7 @@ class Note(Struct, omit_defaults=True):
             also has its own, if it can be edited.
         valid_as: The checksum of the rules of an annotation that has accepted the value.
         is_final: Whether a run has used the value, so that only a change of its classes may change it.
-        is_required: Whether a reader that lacks one of the classes would get a wrong value. Releases before 0.8 wrote
-            it instead of `bases`.
+        is_required: Whether a reader that lacks one of the classes must fail, even if that is of another program.
         is_new: Whether the previous release would misread the value; see `schema/previous_release.sql`.
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
@@ -58,7 +58,7 @@ class Note(Struct, omit_defaults=True):
     keys: Note | None = field(default=None, name="y")
     kind: str | None = field(default=None, name="k")
     bases: tuple[str, ...] = field(default=(), name="b")
-    argument: int | str | None = field(default=None, name="g")
+    argument: int | str | list[Any] | None = field(default=None, name="g")
     lost: str | None = field(default=None, name="l")
     zone: str | None = field(default=None, name="z")
     rules: dict[str, int] = field(default={}, name="r")
@@ -186,7 +186,7 @@ def _appended(old: Note, new: Note, starts: Any) -> Note:
     else:
         parts = old.parts | {key: _appended(old.part(key), new.part(key), start) for key, start in starts.items()}
         order, each = tuple(dict.fromkeys(old.order + order)), old.each
-        extended = {key for key in (*old.changed, *new.changed) if starts.get(key) != 0}
+        extended = {key for key in (*old.changed, *new.changed, *new.rules) if starts.get(key) != 0}
     # The checksums are those of the separate lists, whose items their validators have converted once.
     converted = extended & (old.changed.keys() | new.changed.keys()) if old.type and new.type else ()
     return msgspec.structs.replace(
@@ -195,6 +195,10 @@ def _appended(old: Note, new: Note, starts: Any) -> Note:
         parts=parts,
         each=each,
         changed=new.changed | dict.fromkeys(converted, ANY_VALUE),
+        # The items keep their notes, but no sender has validated the merged list itself.
+        rules={name: rule for name, rule in new.rules.items() if name not in extended - set(converted)},
+        checksum=None if old.checksum is None and new.checksum is None else ANY_VALUE,
+        valid_as=None,
         is_required=old.is_required or new.is_required,
         is_new=old.is_new or new.is_new,
     )

@@ -15,7 +15,7 @@ from rota.queue.payloads.codec import to_json, to_json_as_input
 from rota.queue.payloads.decoders import INVALID, Unfit, converted, decoder_of
 from rota.queue.payloads.dict_order import in_order, text_in_order
 from rota.queue.payloads.losses import stand_in
-from rota.queue.payloads.note import NO_NOTE, Note, checksum_of
+from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note, checksum_of
 from rota.queue.payloads.plans import ANY, Plan, Shape
 from rota.queue.payloads.record_reader import RecordReader, mark_unset
 from rota.queue.payloads.records import fields_of
@@ -138,7 +138,7 @@ class _Reader:
     @cached_property
     def is_unedited(self) -> bool:
         """Whether the stored value still has its noted checksum."""
-        return self.whole.checksum is not None and self.whole.checksum == checksum_of(self._get_stored())
+        return self.whole.checksum is not None and self.whole.checksum in (ANY_VALUE, checksum_of(self._get_stored()))
 
     def value(self, note: Note, stored: Any, got: Any, plan: Plan, *, keep: bool) -> Any:
         """Restores one part: a record, a container or a scalar."""
@@ -193,12 +193,12 @@ class _Reader:
         if cls is not None or not (plan.is_any or note.argument or plan.allows(tuple)):
             return cls
         if kind not in self._classes:
-            self._classes[kind] = classes.undeclared_class(kind)
+            generic = classes.from_description(note.argument) if isinstance(note.argument, list) else None
+            self._classes[kind] = generic or classes.undeclared_class(kind)
         cls = self._classes[kind]
         if isinstance(note.argument, str) and " ".join(getattr(cls, "_fields", ())) != note.argument:
             cls = named_tuple(kind, note.argument) if kind not in classes.STANDARD_KINDS else cls
-        # What a run has used must not arrive in another form in a replay.
-        if cls is None and plan.is_any and (self.whole.is_final or not classes.is_foreign(kind)):
+        if cls is None and plan.is_any and (self.whole.is_required or not classes.is_foreign(kind)):
             raise classes.ClassNotFound(kind)
         return cls if cls is not None and plan.allows(cls) else None
 
@@ -285,7 +285,7 @@ class _Reader:
         entries = self._entries(note, stored, got if is_validated else None, plan, keep=keep)
         if entries is None:
             return got if is_validated else INVALID
-        if not isinstance(got, dict) or note.argument:
+        if not isinstance(got, dict) or note.argument or hasattr(cls, "__dataclass_fields__"):
             return as_container(cls, note, entries)
         mapping = got.copy()  # This keeps the factory of a defaultdict.
         if keep or note.keys:

@@ -175,14 +175,16 @@ def standard_values(text: str) -> Any:
     return read_json(str(text), note_of(text), standard_classes=True)
 
 
-def whole_note(note: Note, survey: Survey, text: str, *, valid_as: Plan | None, is_final: bool) -> Note:
+def whole_note(
+    note: Note, survey: Survey, text: str, *, valid_as: Plan | None, is_final: bool, is_required: bool = True
+) -> Note:
     """Adds the attributes of a whole value to its note. `valid_as` is a type that returns the value as it is."""
     # If the annotation runs code, text that it accepts today may fail its validation later.
     may_expire = valid_as is not None and valid_as.runs_code
     if may_expire or survey.has_rules:
         rules = records.rules_checksum(valid_as.source) if valid_as and may_expire else None
         note = replace(note, checksum=checksum_of(msgspec.json.decode(text)), valid_as=rules, is_final=is_final)
-    return replace(note, is_new=True, is_final=is_final) if survey.is_new else note
+    return replace(note, is_new=True, is_required=is_required) if survey.is_new else note
 
 
 def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
@@ -207,7 +209,7 @@ def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
     is_exact = not (survey.has_doubts or needs_pydantic(plan))
     if not is_exact:
         final = Revalidation(survey, is_finished=True, is_received=True).note(final, value, stored, value, plan)
-    final = whole_note(final, survey, received, valid_as=None if needs_pydantic(plan) else plan, is_final=True)
+    final = whole_note(final, survey, received, valid_as=None if plan.has_serializer else plan, is_final=True)
     snapshot = Snapshot(source, fields, final)
     if used != source:
         snapshot.text = received

@@ -240,6 +240,13 @@ class Plan:
         return any(type(one).__name__ == "AfterValidator" for one in metadata)
 
     @cached_property
+    def has_serializer(self) -> bool:
+        """Whether an annotation in it may write a value in a form that only its validation can read."""
+        metadata = [one for plan in self.reached(into_models=False) for one in plan.metadata]
+        hooks = [type(one) for one in metadata if records.is_validator(one)]
+        return any(hook.__module__ != "pydantic.functional_validators" for hook in hooks)
+
+    @cached_property
     def converted_fields(self) -> frozenset[str]:
         """The fields of a record that code of its class, or of their own types, may change."""
         if records.has_hooks(self.cls):

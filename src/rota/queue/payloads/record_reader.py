@@ -12,7 +12,7 @@ from rota.errors import PayloadError
 from rota.queue.payloads import classes, records
 from rota.queue.payloads.class_changes import has_same_rule
 from rota.queue.payloads.decoders import INVALID, converted, does_not_fit
-from rota.queue.payloads.losses import LostSecret, stand_in
+from rota.queue.payloads.losses import stand_in
 from rota.queue.payloads.note import ANY_VALUE, Note, checksum_of
 from rota.queue.payloads.partial_validation import validate_rest
 from rota.queue.payloads.plans import ANY, Plan
@@ -61,16 +61,16 @@ class RecordReader:
             return got
         try:
             return self._constructed()
-        except LostSecret, classes.ClassNotFound:
+        except classes.ClassNotFound:
             raise
         except Exception:
             return got
 
     def read_as_other_class(self, record: Any) -> Any:
         """Restores a validated record whose noted class was not found, for example because it has been renamed."""
-        note = self._note
+        note, whole = self._note, self._reader.whole
         has_noted_fields = note.rules and note.rules.items() <= records.field_rules(self._cls).items()
-        if note.type and self._reader.whole.is_required and not has_noted_fields:
+        if note.type and whole.is_required and not (whole.is_new or has_noted_fields):
             raise classes.ClassNotFound(note.type)
         # Another class has converted the fields, which counts only where it had the same validators.
         return self._corrected(record, self._changed() & self._with_same_rules())
@@ -243,8 +243,8 @@ class RecordReader:
         return values
 
     def _without_validation(self, values: dict[str, Any]) -> Any:
-        """Builds a record from all its fields. Unless it is a model, its hooks derive its attributes if they can."""
-        if records.has_hooks(self._cls) and not records.is_pydantic(self._cls):
+        """Builds a record from all its fields. Unless it is a model, its constructor sets up the rest if it can."""
+        if not records.is_pydantic(self._cls):
             with suppress(Exception):
                 return validate_rest(self._cls, values, self._json)
         return records.construct(self._cls, values)

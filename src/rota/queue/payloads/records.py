@@ -15,6 +15,7 @@ import msgspec
 
 from rota.queue.payloads import annotations
 
+CONSTANT_FACTORIES: Final = (None, list, dict, set, tuple, frozenset)
 ARRAYS: Final = (list, tuple, deque, Set)
 """The classes that are stored as JSON arrays."""
 
@@ -46,7 +47,7 @@ class Field(NamedTuple):
     @property
     def is_generated(self) -> bool:
         """Whether it has a default factory whose result can vary."""
-        return self.factory not in (None, list, dict, set, tuple, frozenset)
+        return self.factory not in CONSTANT_FACTORIES
 
 
 @functools.lru_cache(maxsize=1024)

@@ -15,7 +15,7 @@ lazy from zoneinfo import ZoneInfo
 import msgspec
 
 from rota.queue.payloads import classes, records
-from rota.queue.payloads.decoders import INVALID, build_container, converted
+from rota.queue.payloads.decoders import INVALID, Unfit, build_container, converted
 from rota.queue.payloads.losses import stand_in
 from rota.queue.payloads.note import NO_NOTE, Note
 from rota.queue.payloads.plans import ANY, Plan, Shape
@@ -190,6 +190,8 @@ def as_container(cls: Any, note: Note, parts: Any) -> Any:
             return deque(parts, note.argument)
         container = build_container(cls, parts)
     except TypeError:
+        if hasattr(cls, "_fields"):
+            raise Unfit(f"Expected the fields of a {cls.__name__}, got {len(parts)} items") from None
         return parts
     if isinstance(container, defaultdict):
         container.default_factory = classes.STANDARD_KINDS.get(str(note.argument))

@@ -39,6 +39,7 @@ class Use:
         refused: The losses for which its sender gets an error. The reader gets a stand-in for the others.
         is_finished: Whether it is the result of finished work, which is kept even if it is invalid.
         is_final: Whether a run uses it at once, so that every replay must get the same.
+        is_required: Whether its reader is the same program, which must therefore have its classes.
         as_input: The option of `encode` that is tried first.
         checks_keys: Whether a dict is refused if it has a key that its declared class lacks.
         checks_json: Whether plain JSON is validated too. Otherwise it is input, which only its reader validates.
@@ -48,16 +49,19 @@ class Use:
     refused: frozenset[str] = frozenset(REASONS)
     is_finished: bool = False
     is_final: bool = False
+    is_required: bool = False
     as_input: bool = False
     checks_keys: bool = False
     checks_json: bool = False
 
 
 PAYLOAD: Final = Use(in_jsonb=True, checks_keys=True)
-ARGUMENT: Final = Use(in_jsonb=True, checks_keys=True, checks_json=True)
+ARGUMENT: Final = Use(in_jsonb=True, checks_keys=True, checks_json=True, is_required=True)
 SIGNAL: Final = Use(in_jsonb=False, as_input=True)
 """Also a message, and metadata."""
-STEP_RESULT: Final = Use(in_jsonb=False, refused=frozenset({"secret"}), is_finished=True, is_final=True)
+STEP_RESULT: Final = Use(
+    in_jsonb=False, refused=frozenset({"secret"}), is_finished=True, is_final=True, is_required=True
+)
 JOB_RESULT: Final = Use(in_jsonb=True, refused=frozenset({"collision"}), is_finished=True)
 
 
@@ -213,8 +217,15 @@ class _Draft:
     def _noted(self) -> str:
         if self._note is NO_NOTE and not self._is_valid_as_sent:
             return self._text
-        valid_as = self._plan if self._is_valid_as_sent and not needs_pydantic(self._plan) else None
-        note = whole_note(self._note, self.survey, self._text, valid_as=valid_as, is_final=self._use.is_final)
+        valid_as = self._plan if self._is_valid_as_sent and not self._plan.has_serializer else None
+        note = whole_note(
+            self._note,
+            self.survey,
+            self._text,
+            valid_as=valid_as,
+            is_final=self._use.is_final,
+            is_required=self._use.is_required,
+        )
         if type(self._value) is self._plan.cls and self._use.checks_keys and note == Note(type=note.type):
             return self._text
         return noted(self._text, note)

@@ -188,7 +188,8 @@ class Arguments(PayloadType, CustomPayload):
 
     def runs_code(self) -> bool:
         """Returns whether decoding may call a validator or a default factory."""
-        return any(argument.plan.runs_code for argument in self._arguments.values())
+        has_factories = any(map(markers.is_generated, self._fields.values()))
+        return has_factories or any(argument.plan.runs_code for argument in self._arguments.values())
 
     def _decode_fields(self, text: str) -> dict[str, Any]:
         try:
@@ -212,14 +213,14 @@ class Arguments(PayloadType, CustomPayload):
             except PayloadError as error:
                 raise self._invalid(name, error) from None
         self._check_complete(named)
+        for name, field in self._fields.items():
+            if name not in named and not field.is_required() and not self._trusts:
+                named[name] = markers.default_of(field, self._argument(name).plan, text, name)
         return named
 
     def for_call(self, named: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
         """Returns the positional and the keyword arguments that pass a decoded payload to the function."""
         args, kwargs = [], dict(named)
-        for name, field in self._fields.items():
-            if name not in kwargs and not field.is_required():
-                kwargs[name] = field.get_default(call_default_factory=True)
         rest = kwargs.pop(self._rest, ()) if self._rest else ()
         for parameter in self._positional:
             if parameter.name in kwargs:

@@ -441,7 +441,8 @@ class Draw:
         make = functools.partial(pydantic.create_model, __module__=__name__)
         cls = make(self.name("Model"), __base__=base, __cls_kwargs__=config, **specs)
         declared = self.register(cls, fields, config | options)
-        if self.chance(0.25):
+        # In a job's result, a model writes only the fields of the classes that it declares.
+        if self.takes_risk(0.5) if in_model else self.chance(0.25):
             more = self.subclass_fields(in_model=True)
             more_specs = {name: (annotation, ...) for name, annotation in annotations_of(more).items()}
             cls = self.register(make(self.name("Sub"), __base__=declared, **more_specs), more)

@@ -1,15 +1,18 @@
 """Everyday values that are easy to change on their way. test_value_property.py draws combinations of them."""
 
 import dataclasses
+import time
+from collections import OrderedDict
 from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Annotated, ReadOnly, TypedDict
-from uuid import UUID
+from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
+from sqlalchemy.orm import DeclarativeBase, Mapped, MappedAsDataclass, mapped_column
 
 import rota
 from rota.testing import in_memory
@@ -226,17 +229,17 @@ def test_a_secret_in_a_result_is_never_read_as_asterisks(app):
             assert app.sync.result(job, timeout_s=0).password.get_secret_value() == "hunter2"
 
 
-def test_a_subclass_in_a_field_of_a_result_keeps_its_fields(app):
+def test_a_subclass_in_a_field_of_a_steps_result_keeps_its_fields(app):
     home = Home(pet=Dog(name="Rex", breed="pug"))
 
     @app.task
-    def adopt() -> Home:
-        return home
+    def adopt():
+        assert_same(home, rota.current().step("adopt", lambda: home, type=Home))
 
     with in_memory(app) as queue:
         job = adopt.enqueue()
         queue.sync.drain(reraise=True)
-        assert_same(home, app.sync.result(job, timeout_s=0))
+        assert queue.job(job.id).state == "done"
 
 
 def test_a_model_whose_future_datetime_has_passed_reaches_a_wait_without_a_type(app):
@@ -335,3 +338,154 @@ def test_a_job_fails_instead_of_replaying_the_base_of_a_class_that_cannot_be_fou
     assert outcome == ("failed", [name])
     ((error,),) = site.sql("SELECT last_error FROM rota.jobs")
     assert name in error
+
+
+class Table(MappedAsDataclass, DeclarativeBase):
+    pass
+
+
+class User(Table):
+    __tablename__ = "users"
+    id: Mapped[int] = mapped_column(primary_key=True)
+
+
+@dataclasses.dataclass
+class Refusal(Exception):
+    code: int
+
+
+@dataclasses.dataclass
+class Output(OrderedDict):
+    """Like the results of Hugging Face's models."""
+
+    loss: Decimal
+
+    def __post_init__(self):
+        self["loss"] = self.loss
+
+
+@pytest.mark.parametrize("value", [User(7), Refusal(7)], ids=lambda value: type(value).__name__)
+def test_a_dataclass_with_another_base_class_is_restored(app, value):
+    @app.task
+    def work():
+        return rota.current().step("make", lambda: value)
+
+    with in_memory(app) as queue:
+        job = work.enqueue()
+        queue.sync.drain(reraise=True)
+        got = app.sync.result(job)
+    assert (got, type(got)) == (value, type(value))
+
+
+def test_a_dataclass_that_is_a_dict_arrives_as_that_dict_or_as_declared(app):
+    output = Output(Decimal(1))
+    assert_same(OrderedDict(loss=Decimal(1)), received(app, object, output))
+    declared = received(rota.App(settings=rota.Settings()), Output, output)
+    assert (type(declared), declared.loss, dict(declared)) == (Output, 1, {"loss": 1})
+
+
+def test_a_generated_default_stays_the_same_in_a_replay(app):
+    seen = []
+
+    @app.task
+    def work(id: UUID = pydantic.Field(default_factory=uuid4)):  # noqa: B008
+        seen.append(id)
+        rota.current().sleep("pause", 10)
+
+    with in_memory(app) as queue:
+        work.enqueue()
+        queue.sync.drain(for_s=20, reraise=True)
+        work.enqueue()
+        queue.sync.drain(for_s=20, reraise=True)
+    assert [type(one) for one in seen] == [UUID] * 4
+    assert seen[0] == seen[1] != seen[2] == seen[3]
+
+
+def test_json_value_asks_for_plain_json(app):
+    sent = {"at": date(2026, 1, 2), "ids": (1,)}
+    assert received(app, pydantic.JsonValue, sent) == {"at": "2026-01-02", "ids": [1]}
+
+
+def test_merged_models_arrive_although_their_time_has_passed(app):
+    seen = []
+
+    @app.task
+    def announce(offers: list[Offer]):
+        seen.extend(offers)
+
+    offers = [Offer(until=datetime.now(UTC) + timedelta(seconds=0.3)) for _ in range(2)]
+    with in_memory(app) as queue:
+        for offer in offers:
+            announce.using(dedupe=rota.merge_key("offers")).enqueue([offer])
+        while datetime.now(UTC) <= offers[-1].until:
+            time.sleep(0.05)
+        queue.sync.drain(reraise=True)
+    assert seen == offers
+
+
+def test_a_join_does_not_fail_for_a_secret_that_it_does_not_use(app):
+    @app.task
+    def log_in() -> Login:
+        return Login(password="hunter2")
+
+    @app.task
+    def parent():
+        ctx = rota.current()
+        return len(ctx.join("all", [ctx.spawn("child", log_in.new())]))
+
+    with in_memory(app) as queue:
+        job = parent.enqueue()
+        queue.sync.drain(reraise=True)
+        assert app.sync.result(job) == 1
+
+
+def test_the_json_of_a_result_lacks_what_pydantic_hides(app):
+    @app.task
+    def adopt() -> Home:
+        return Home(pet=Dog(name="Rex", breed="pug"))
+
+    with in_memory(app) as queue:
+        job = adopt.enqueue()
+        queue.sync.drain(reraise=True)
+        assert "pug" not in repr(queue.job(job.id))
+        pet = app.sync.result(job).pet
+    assert (type(pet), pet.name) == (Dog, "Rex")
+    with pytest.raises(rota.PayloadError, match="'breed' of a result was not stored"):
+        str(pet.breed)
+
+
+DEPLOYED = """
+    import dataclasses, typing, pydantic
+
+    @dataclasses.dataclass
+    class Place:
+        name: str
+
+    class Point(typing.NamedTuple):
+        x: int
+        {new_field}
+
+    class Page[T](pydantic.BaseModel):
+        items: list[T]
+
+    @app.task(max_tries=1)
+    def visit(place):
+        ctx = rota.current()
+        point = ctx.step("point", lambda: Point(1))
+        page = ctx.step("page", lambda: Page[list[Place] | None](items=[None]))
+        ctx.wait("replay")
+        return repr((place, point, type(page).__name__.startswith("Page[")))
+
+    if __name__ == "__main__":
+        print(visit.enqueue(Place("Rome")).id)
+"""
+
+
+def test_undeclared_classes_reach_a_new_worker_from_a_script_and_through_a_deployment(site):
+    site.write(DEPLOYED.format(new_field=""))
+    job = site.run("import runpy; runpy.run_path('shop.py', run_name='__main__')")
+    assert site.rota("worker", "shop:app", "--burst", **loaded.FRESH).status == 0
+    site.write(DEPLOYED.format(new_field="y: int = 2"))
+    assert site.rota("jobs", "signal", job, "replay").status == 0
+    site.rota("worker", "shop:app", "--burst", **loaded.FRESH)
+    assert site.outcomes() == [("done", "(Place(name='Rome'), Point(x=1, y=2), True)")]

@@ -112,10 +112,10 @@ def test_a_note_cannot_build_a_model_that_imports_its_input(module, name, text):
     assert module not in sys.modules
 
 
-def test_the_class_of_another_program_arrives_as_json_except_in_a_replay():
+def test_the_class_of_another_program_arrives_as_json_unless_the_sender_is_the_same_program():
     assert read('{"id":1}', "not_installed_here:Order") == {"id": 1}
     with pytest.raises(rota.PayloadError, match="has not imported"):
-        read('{"id":1}', "not_installed_here:Order", is_final=True)
+        read('{"id":1}', "not_installed_here:Order", is_required=True)
 
 
 def test_a_note_cannot_choose_a_class_that_the_annotation_does_not_allow():

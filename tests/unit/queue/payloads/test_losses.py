@@ -61,7 +61,7 @@ def test_a_result_of_a_job_is_refused_if_its_keys_collide():
 def test_a_secret_in_the_result_of_a_job_is_an_error_for_its_reader(annotation):
     assert "hunter2" not in write_result(LOGIN)
     with pytest.raises(rota.PayloadError, match="was not stored, because it is a secret"):
-        result(annotation, LOGIN)
+        result(annotation, LOGIN).token.get_secret_value()
 
 
 @pytest.mark.parametrize("route", [argument, signal, step, result])

@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 
+import rota
 from rota.queue.payloads.noted import decoder, json_values, noted, notes_of, standard_values
 from rota.queue.payloads.plans import ANY
 from rota.queue.payloads.writer import ARGUMENT, write
@@ -46,7 +47,6 @@ def test_a_value_without_an_annotation_is_restored(value):
         ({"a": (1, 2)}, '{"a":[1,2,3]}', {"a": (1, 2, 3)}),
         ({"a": (1, 2)}, '{"a":"none"}', {"a": "none"}),
         ({"a": {1}}, '{"a":[[1]]}', {"a": [[1]]}),
-        ({"a": Point(1.0, 2.0)}, '{"a":[1]}', {"a": [1]}),
         ({"a": Size(1)}, '{"a":{"width":2}}', {"a": Size(2)}),
         ({"a": Size(1)}, '{"a":null}', {"a": None}),
         ({1: "a"}, '{"1":"b","x":"c"}', {1: "b", "x": "c"}),
@@ -54,6 +54,11 @@ def test_a_value_without_an_annotation_is_restored(value):
 )
 def test_an_edited_part_keeps_its_class_only_if_it_fits(value, text, expected):
     assert repr(decoder(Any)(stored(value, text))) == repr(expected)
+
+
+def test_a_named_tuple_that_lacks_an_item_is_an_error():
+    with pytest.raises(rota.PayloadError, match="Expected the fields of a Point"):
+        decoder(Any)(stored(Point(1.0, 2.0), "[1]"))
 
 
 def test_an_edited_time_keeps_its_offset_if_its_zone_has_another():

@@ -20,6 +20,7 @@ from rota.model.stored_options import with_fields
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.io.store import Store
+from rota.queue.payloads.edits import edited
 from rota.queue.payloads.noted import noted
 from rota.queue.schedules import (
     DeleteSchedule,
@@ -111,7 +112,8 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     else:
         original = old.payload if old is not None and call.user.payloads else None
         payload = checked_payload(call, params.kind, bytes(params.payload) or b"{}", stored=original)
-    payload = noted(payload, old.payload_notes if old else None)
+    if old is not None:
+        payload = edited(noted(old.payload, old.payload_notes), payload)
     given, before = given_fields(params), given_fields(old)
     before.pop("metadata", None)
     check_rights(call, given, stored=before)

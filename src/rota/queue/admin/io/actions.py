@@ -38,6 +38,8 @@ from rota.queue.job import RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.payloads.codec import cut_text
 lazy from rota.queue.monitor.waits import Waiting
+lazy from rota.queue.payloads.edits import edited
+lazy from rota.queue.payloads.noted import noted, notes_of
 
 LOCK_WAITS_S: Final = (0.0, 0.02, 0.1, 0.3, 0.6)
 """The pause before each attempt to lock the jobs. Workers hold a row for milliseconds.
@@ -128,7 +130,9 @@ class JobActions:
         async with self.transaction() as transaction:
             (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=unrefused)
             if result.outcome is ActionOutcome.RETRIED:
-                (row,) = await self._sql.fetch("correct.sql", job_id, payload, keep_steps, conn=transaction.conn)
+                (job,) = await self._queue_sql.fetch("show.sql", job_id, job_id, 1, conn=transaction.conn)
+                notes = notes_of(edited(noted(job["payload"], job["_payload_notes"]), payload))
+                (row,) = await self._sql.fetch("correct.sql", job_id, payload, keep_steps, notes, conn=transaction.conn)
                 if row["has_steps"] and not (keep_steps or choice.clears):
                     raise StepError("The job has steps that ran with the old payload.")
             return result

@@ -28,11 +28,9 @@ from rota.queue.new_job import (
     with_payload,
     with_tenant,
 )
-from rota.queue.payloads.note import parse_notes
-from rota.queue.payloads.noted import noted
 from rota.worker.io.hooks.calls import HookCall, run_without_loop
 from rota.worker.io.hooks.registry import Hook
-lazy from rota.queue.payloads.edits import edited_note
+lazy from rota.queue.payloads.edits import edited
 
 SLOW_S: Final = 10.0
 """A step of an enqueue middleware that takes this long is logged."""
@@ -167,11 +165,8 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     except EnqueueError as error:
         error.add_note(f"An enqueue middleware made this change to a job of task {job.kind!r}.")
         raise
-    text = payload_of(job)
-    if not same_payload:
-        # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
-        old, new = parse_notes(job._payload_notes), parse_notes(changed._payload_notes)
-        text = noted(changed.payload, edited_note(old, json.loads(job.payload), new, json.loads(changed.payload)))
+    # The middleware has seen only the JSON, and the notes still hold for what it has left unchanged.
+    text = payload_of(job) if same_payload else edited(payload_of(job), payload_of(changed))
     changed = with_payload(changed, text)
     if not same_payload or changed.dedupe != job.dedupe:
         changed = with_merge_rules(changed, registry.payload_type(changed.kind), pending.payload)

@@ -25,6 +25,7 @@ from rota.queue.arguments.option_fields import JOB_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow
+from rota.queue.payloads.edits import edited
 from rota.queue.payloads.noted import noted
 
 AFTER_MAX: Final = 100
@@ -84,7 +85,7 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     text = await payload_to_store(call, params.kind, bytes(params.payload), original=original)
     if original is not None:
         for row in await Store(call.database).show(original.id):
-            text = noted(text, row._payload_notes)
+            text = edited(noted(row.payload or "null", row._payload_notes), text)
     given, kept = given_fields(params), _kept_by_copy(original)
     check_rights(call, given, stored=kept)
     job = job_with(call, params.kind, text, kept | given | {"tenant": tenant})
