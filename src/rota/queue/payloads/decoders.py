@@ -130,20 +130,16 @@ def _uses_pydantic(plan: Plan) -> bool:
     # The `Field` of a dataclass may have an alias.
     has_fields = plan.shape is Shape.RECORD and any(map(_has_field_info, plan.fields.values()))
     is_own = _has_constraints(plan) or records.instructs_pydantic(plan.cls)
-    if not (is_own or is_union_of_models or has_fields or _is_unknown(plan)):
-        return False
-    try:
-        adapter_of(plan)
-    except TypeError:
-        return False
-    return True
+    return (is_own or is_union_of_models or has_fields or _is_unknown(plan)) and _pydantic_accepts(plan)
 
 
 @functools.lru_cache(maxsize=4096)
 def needs_pydantic(plan: Plan) -> bool:
     """Returns whether pydantic may have to write a value of this type, because msgspec does not know how."""
-    if not any(map(_has_own_form, plan.reached(into_models=False))):
-        return False
+    return any(map(_has_own_form, plan.reached(into_models=False))) and _pydantic_accepts(plan)
+
+
+def _pydantic_accepts(plan: Plan) -> bool:
     try:
         adapter_of(plan)
     except TypeError:

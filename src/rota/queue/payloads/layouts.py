@@ -34,7 +34,7 @@ class Layout:
         self.name = records.name_of(cls)
         self.names = records.stored_fields(cls)
         self.is_model = records.is_pydantic(cls)
-        self.is_regular = not self.is_model or cls.model_config.get("extra") != "allow"
+        self.is_regular = not records.allows_extras(cls)
         self.has_hooks = records.has_hooks(cls)
         self.runs_code = ANY.of(cls).runs_code
         self.has_code = self.runs_code or not all(field.parameter for field in records.fields(cls).values())

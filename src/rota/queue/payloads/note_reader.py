@@ -37,6 +37,8 @@ def restore(text: str, note: Note, decode: Callable[[str], Any], plan: Plan) -> 
         if got is INVALID:
             raise
         return got
+    if note.snapshot is None and not note.is_final and _is_implied(note, plan):
+        return got
     return _restored(text, note, got, plan, lambda: decode(text))
 
 
@@ -258,12 +260,11 @@ class _Reader:
             if not is_aligned and not keep:
                 return got
 
-        may_need_corrections = keep or self.whole.is_final or note.parts or note.argument
+        may_need_corrections = keep or self.whole.is_final or note.parts or note.argument or plan.has_fields
         common = note.part(0)
-        if is_aligned and not may_need_corrections and _are_right(got, common):
-            if common.unset or getattr(got[0], "__pydantic_extra__", None):
-                for record, json in zip(got, stored, strict=True):
-                    mark_unset(record, common, records.as_object(type(record), json))
+        if is_aligned and not may_need_corrections and _is_implied(common, plan.item(), but_unset=True):
+            for record, json in zip(got, stored, strict=True) if common.unset else ():
+                mark_unset(record, common, records.as_object(type(record), json))
             return got
 
         validated = list(got) if is_aligned else [INVALID] * len(stored)
@@ -340,15 +341,20 @@ def _takes_only_records(plan: Plan) -> bool:
     return Shape.RECORD in shapes and shapes.isdisjoint((Shape.ANY, Shape.MAPPING))
 
 
-def _are_right(items: Iterable[Any], each: Note) -> bool:
-    """Returns whether validated items need nothing from their common note, except which fields were unset."""
-    for part in each.parts.values():
-        only_names_standard_class = part == Note(type=part.type) and part.type in STANDARD_TYPES
-        if not only_names_standard_class:
-            return False
-    if each.changed or each.zone or each.kind or each.each or each.lost or each.keys or each.argument:
+def _is_implied(note: Note, plan: Plan, *, but_unset: bool = False) -> bool:
+    """Returns whether a note says nothing that validation by a plan does not restore, except the order of keys."""
+    if note is NO_NOTE:
+        return True
+    if note.changed or note.zone or note.lost or note.keys or note.argument or (note.unset and not but_unset):
         return False
-    return set(map(records.name_of, set(map(type, items)))) == {each.type}
+    if plan.is_open or len(plan.classes) != 1 or note.kind in ("bytes", "bytearray"):
+        return False
+    ((cls, member),) = plan.classes.items()
+    if member.shape is Shape.RECORD and (note.type != records.name_of(cls) or records.allows_extras(cls)):
+        return False
+    if note.each is not None and (member.has_fields or not _is_implied(note.each, member.items)):
+        return False
+    return all(_is_implied(part, member.entry(key)) for key, part in note.parts.items())
 
 
 def _scalar(cls: type | None, note: Note, stored: Any, got: Any, plan: Plan) -> Any:

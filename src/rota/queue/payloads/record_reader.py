@@ -208,7 +208,7 @@ class RecordReader:
         names = list(records.fields(cls))
         if is_model:
             # A model can validate its other fields itself.
-            extras = [name for name in note.rules if name not in names and cls.model_config.get("extra") == "allow"]
+            extras = [name for name in note.rules if name not in names and records.allows_extras(cls)]
             names = [name for name in names + extras if name in kept or note.part(self._key(name) or name).lost]
         values = self._fields(names, kept)
         rest = {name: field for name, field in records.fields(cls).items() if name not in values}

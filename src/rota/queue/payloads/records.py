@@ -129,11 +129,15 @@ def stored_fields(cls: Any) -> Sequence[str]:
     return [name for name in fields(cls) if not (is_attrs and name.startswith("_"))]
 
 
+def allows_extras(cls: Any) -> bool:
+    """Returns whether this is a model whose instances may have fields that it does not name."""
+    return is_pydantic(cls) and cls.model_config.get("extra") == "allow"
+
+
 def field_values(cls: Any) -> Callable[[Any], Iterable[Any]]:
     """Returns a fast function that lists the values of `fields_of`."""
     names = list(fields(cls))
-    has_extras = is_pydantic(cls) and cls.model_config.get("extra") == "allow"
-    get_all = attrgetter(*names) if len(names) > 1 and not has_extras else None
+    get_all = attrgetter(*names) if len(names) > 1 and not allows_extras(cls) else None
 
     def values(record: Any) -> Iterable[Any]:
         try:
