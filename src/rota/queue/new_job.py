@@ -28,7 +28,7 @@ from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.merging import rules_without_notes, stored_rules
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted, notes_of
-from rota.queue.payloads.payload_type import UNTYPED, PayloadType
+from rota.queue.payloads.payload_type import UNDECLARED, PayloadType
 from rota.queue.payloads.scalars import to_builtin
 
 TENANT_MAX: Final = 200
@@ -177,7 +177,7 @@ def build_job(
     parent = options.get("parent")
     parent_id = None if parent is None else _parent_id(parent)
     payload_type = target.payload_type()
-    text = (payload_type or UNTYPED).encode(payload)
+    text = (payload_type or UNDECLARED).encode(payload)
     after, if_failed = options.get("after"), options.get("if_failed", "cancel")
     awaited = () if after is None else checked_after(after)
     runs_anyway = if_failed != "cancel" and runs_after_failure(if_failed)
@@ -233,7 +233,7 @@ def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any
     """
     if job.dedupe is None or job.dedupe.twin is not OnDuplicate.MERGE:
         return job
-    rules = (payload_type or UNTYPED).merge_rules(payload)
+    rules = (payload_type or UNDECLARED).merge_rules(payload)
     value = json.decode(job.payload)
     stored = stored_rules(rules, value, kind=job.kind)
     if not stored and not rules.merge_class and not rules_without_notes(value):

@@ -18,7 +18,7 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
-from rota.queue.payloads.extent import DEPTH_MAX, extent_of
+from rota.queue.payloads.extent import DEPTH_MAX, Extent, extent_of
 from rota.queue.payloads.records import ARRAYS, fields_of, has_serializers, is_pydantic
 from rota.queue.payloads.scalars import ATOMS, to_builtin
 from rota.reflection.introspection import signature_of
@@ -39,6 +39,7 @@ MASKED: Final = "is a secret, which Rota does not store: pass an id and load the
 BY_PRIMARY_KEY: Final = "pass its primary key, and load the row in the task"
 
 _TOO_DEEP: Final = f"is nested over {DEPTH_MAX} levels deep, or contains itself"
+_UNMEASURED: Final = Extent(may_have_odd_floats=True)
 _PATH_CHARS_MAX: Final = 120
 
 
@@ -101,6 +102,7 @@ def encode(
     stored_max: int = STORED_BYTES_MAX,
     as_input: bool = False,
     as_text: bool = False,
+    is_small: bool = False,
 ) -> str:
     """Encodes a value as JSON text that the database accepts.
 
@@ -112,11 +114,12 @@ def encode(
         as_input: Whether to write pydantic models as input for their own class, without computed fields and aliases,
             and with the fields of subclasses.
         as_text: Whether the column has the type text instead of jsonb.
+        is_small: Whether the value is known to have only a few scalars, so that it need not be measured first.
 
     Raises:
         PayloadError: The value cannot be stored. The error has the path of the field.
     """
-    extent = extent_of(value, bytes_max)
+    extent = _UNMEASURED if is_small or type(value) in ATOMS else extent_of(value, bytes_max)
     if extent.is_too_deep:
         raise _cannot_store(what, *_find_fault(value) or ("$", _TOO_DEEP))
     if extent.bytes_min > bytes_max:
@@ -132,7 +135,10 @@ def encode(
     if has_exponent or len(data) > bytes_max:
         check_size(text, what=what, bytes_max=bytes_max, stored_max=stored_max, as_text=as_text)
     # msgspec writes NaN as null and U+0000 as an escape, so the slow search is needed only if the text has either.
-    if "\\u0000" in text or (extent.may_have_odd_floats and "null" in text):
+    may_have_nan = extent.may_have_odd_floats and "null" in text
+    if may_have_nan and extent is _UNMEASURED:
+        may_have_nan = extent_of(value, bytes_max).may_have_odd_floats
+    if may_have_nan or "\\u0000" in text:
         fault = _find_fault(value, as_dumped=True)
         if fault is not None:
             raise _cannot_store(what, *fault)

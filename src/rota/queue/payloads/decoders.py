@@ -65,6 +65,17 @@ def converted(plan: Plan, stored: Any) -> Any:
         return INVALID
 
 
+def takes_as_it_is(plan: Plan, stored: Any) -> bool:
+    """Returns whether a JSON value is known to fit a plan. It saves parsing the parts that the plan does not check."""
+    if not (plan.keeps_json and _is_native(plan)):
+        return False
+    try:
+        msgspec.convert(stored, plan.annotation)
+    except msgspec.ValidationError:
+        return False
+    return True
+
+
 def explained(error: Exception) -> PayloadError | None:
     """Returns the error for JSON that a decoder has refused, or None if the type's own code has raised `error`."""
     if isinstance(error, PayloadError):

@@ -27,6 +27,8 @@ def restore(text: str, note: Note, decode: Callable[[str], Any], plan: Plan) -> 
     """Decodes JSON text by a plan. Raises the error of `decode` unless the note makes up for it."""
     if note is NO_NOTE:
         return decode(text)
+    if plan.keeps_json and not (note.parts or note.each or note.is_new):
+        return in_order(decode(text), note)
     if plan.keeps_json:
         return _Reader(note, lambda: msgspec.json.decode(text)).untyped.of(note, plan)(decode(text))
     text = text_in_order(text, note)

@@ -146,7 +146,7 @@ def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool =
         try:
             if not isinstance(text, NotedJson):
                 return guess(text)
-            names_classes = text.note.type or text.note.part(0).type
+            names_classes = guess is validate or text.note.type or text.note.part(0).type
             return text.decoded(validate if names_classes else guess, plan)
         except Exception as error:
             # A job that was enqueued without a payload has `{}`.

@@ -1,13 +1,17 @@
 """The type of a task's payload, as an enqueue uses it."""
 
+import functools
+from contextlib import suppress
 from typing import Any, Final
 from uuid import UUID
 
 import msgspec
+from msgspec.structs import replace
 
 from rota.errors import PayloadError
-from rota.queue.payloads import merging
-from rota.queue.payloads.noted import decoder
+from rota.queue.payloads import annotations, classes, merging, records
+from rota.queue.payloads.note import Note
+from rota.queue.payloads.noted import decoder, note_of, noted
 from rota.queue.payloads.plans import plan_of
 from rota.queue.payloads.writer import PAYLOAD, Unreadable, check_keys, write
 
@@ -89,5 +93,31 @@ def _with_counts(text: str) -> str:
     return msgspec.json.encode({**fields, "batch": _COUNTS}).decode()
 
 
-UNTYPED: Final = PayloadType(Any)
-"""Also the type for a task that this program does not declare, whose handler chooses how to read the payload."""
+class _Undeclared(PayloadType):
+    """The type for a task that this program does not declare. A record is sent as if that task declared its class."""
+
+    def encode(self, value: Any) -> str:
+        own = _own_type(value.__class__)
+        if own is None:
+            return super().encode(value)
+        payload_type, on_class = own
+        try:
+            text = payload_type.encode(value)
+        except Unreadable:
+            # The handler may well take another class.
+            return super().encode(value)
+        if not on_class.bases:
+            return text
+        return noted(text, replace(note_of(text), type=on_class.type, bases=on_class.bases))
+
+
+@functools.lru_cache(maxsize=1024)
+def _own_type(cls: Any) -> tuple[PayloadType, Note] | None:
+    """Returns the payload type of a record's class, and the note for a handler that declares one of its bases."""
+    with suppress(TypeError):
+        if annotations.is_record(cls):
+            return PayloadType(cls), Note(type=records.name_of(cls), bases=classes.bases_of(cls))
+    return None
+
+
+UNDECLARED: Final = _Undeclared(Any)

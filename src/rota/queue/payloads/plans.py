@@ -271,6 +271,18 @@ class Plan:
         return not self.runs_code
 
     @cached_property
+    def flat_fields(self) -> tuple[Callable[[Any], Iterable[Any]], list[Collection[type]]] | None:
+        """For a record of unconstrained simple fields, the function that lists them, and the classes of each."""
+        if self.shape is not Shape.RECORD or self.metadata or records.instructs_pydantic(self.cls) or self.runs_code:
+            return None
+        fields = self.fields.values()
+        if not all(field.needs_no_note and not any(part.metadata for part in field.reached()) for field in fields):
+            return None
+        if any(typing.get_origin(member.bare) is Literal for field in fields for member in field.members):
+            return None
+        return records.field_values(self.cls), [{*one.classes, *[NoneType] * one.takes_none} for one in fields]
+
+    @cached_property
     def needs_no_note(self) -> bool:
         """Whether it is a scalar that its JSON restores in full."""
         return not self.is_open and all(cls in _WITHOUT_NOTES or issubclass(cls, Enum) for cls in self.classes)

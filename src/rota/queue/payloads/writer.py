@@ -7,6 +7,7 @@ look for the cause. See docs/adr/0029-stored-values.md.
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from operator import contains
 from typing import Any, Final
 
 import msgspec
@@ -14,7 +15,7 @@ import msgspec
 from rota.errors import PayloadError
 from rota.queue.payloads.adapters import adapter_of
 from rota.queue.payloads.codec import encode, parts, short_path, to_json, to_json_as_input
-from rota.queue.payloads.decoders import INVALID, decoder_of, needs_pydantic
+from rota.queue.payloads.decoders import INVALID, decoder_of, needs_pydantic, takes_as_it_is
 from rota.queue.payloads.dict_order import note_on_keys
 from rota.queue.payloads.losses import REASONS, find_loss, refusal
 from rota.queue.payloads.note import NO_NOTE, Note
@@ -27,6 +28,7 @@ from rota.queue.payloads.survey import Survey
 type Encode = Callable[..., str]
 """`encode`, with the limits of the place where a value is stored."""
 
+_SMALL_ITEMS_MAX: Final = 32
 _REFUSED: Final = "has fields that its class {} refuses: correct them, or send the input of the class as a dict"
 
 
@@ -77,12 +79,10 @@ def write(value: Any, plan: Plan, use: Use, *, what: str, encode: Encode = encod
     Raises:
         PayloadError: It cannot be stored, or would not arrive. The error has the path of the part.
     """
-    is_unchecked = plan is ANY or not use.checks_json
-    if is_unchecked and type(value) in ATOMS and not plan.runs_code:
-        return encode(value, what=what)
-    if is_unchecked and type(value) is dict and plan.keeps_json and _is_flat(value):
-        text = encode(value, what=what)
-        return noted(text, note_on_keys(tuple(value))) if use.in_jsonb and len(value) > 1 else text
+    if _is_simple(value, plan, use):
+        text = encode(value, what=what, is_small=True)
+        has_order = use.in_jsonb and type(value) is dict and len(value) > 1
+        return noted(text, note_on_keys(tuple(value))) if has_order else text
 
     drafts = []
     for draft in _drafts(value, plan, use, what, encode):
@@ -99,6 +99,23 @@ def write(value: Any, plan: Plan, use: Use, *, what: str, encode: Encode = encod
         except PayloadError as error:
             errors.append(error)
     raise errors[0]
+
+
+def _is_simple(value: Any, plan: Plan, use: Use) -> bool:
+    """Returns whether a value is one of the usual small ones, which need neither a survey nor validation."""
+    cls = type(value)
+    if cls is plan.cls and (flat := plan.flat_fields) is not None:
+        values_of, allowed = flat
+        types = list(map(type, values_of(value)))
+        return len(types) == len(allowed) and all(map(contains, allowed, types, strict=True))
+    if (plan is not ANY and use.checks_json) or plan.runs_code:
+        return False
+    if cls in (dict, list) and len(value) > _SMALL_ITEMS_MAX:
+        return False
+    if cls is dict:
+        has_known_keys = plan.keeps_json or (plan.flat_fields is not None and value.keys() <= plan.by_key.keys())
+        return has_known_keys and _is_flat(value)
+    return cls in ATOMS or (cls is list and plan.keeps_json and ATOMS.issuperset(map(type, value)))
 
 
 def write_result(value: Any) -> str:
@@ -155,6 +172,8 @@ class _Draft:
         """Returns whether the survey's notes suffice."""
         survey, plan = self.survey, self._plan
         is_unchecked = plan is ANY or (survey.is_json and not self._use.checks_json)
+        if survey.is_json and not is_unchecked and takes_as_it_is(plan, self._value):
+            return True
         may_change = survey.has_code or survey.has_doubts or needs_pydantic(plan)
         # A time in a string may pass, so the note says that the annotation has accepted it.
         may_expire = plan.runs_code and not (plan.record_classes or self._use.is_finished)

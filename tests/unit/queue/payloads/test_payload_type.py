@@ -309,6 +309,16 @@ def test_undeclared_kind_is_checked_against_the_payloads_own_class():
     assert app.new("elsewhere", Size("3")).payload == '{"width":"3","tags":[]}'
 
 
+@pytest.mark.parametrize(
+    ("annotation", "value", "expected"),
+    [(Any, Size(1), {"width": 1, "tags": []}), (Size, Size(1), Size(1)), (Size, Cube(1, depth=2), Cube(1, depth=2))],
+)
+def test_a_record_for_the_task_of_another_program_arrives_as_that_declares(annotation, value, expected):
+    job = rota.App(settings=rota.Settings()).new("work", value)
+    assert app_for(annotation)._handlers["work"].decode(payload_of(job)) == expected
+    assert "is_new" not in (job._payload_notes or "")
+
+
 def test_assert_enqueued_finds_a_payload_in_the_form_that_the_handler_needs():
     app = app_for(Strict | None)
     with in_memory(app) as queue:
