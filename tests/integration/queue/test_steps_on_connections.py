@@ -124,7 +124,7 @@ class Login(pydantic.BaseModel):
         ("a\0", 1, "signal name 'a"),
         ("go", object(), "signal 'go'"),
         ("go", float("nan"), "signal 'go'"),
-        ("go", "x" * 2**20, "signal 'go' has at least 1,048,577 bytes"),
+        ("go", "x" * 2**20, "signal 'go' has 1,048,578 bytes"),
         ("go", Login(password="hidden"), "signal 'go'.* is a secret"),
     ],
     ids=range(7),
