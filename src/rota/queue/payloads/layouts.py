@@ -87,7 +87,7 @@ def form_of(cls: Any, plan: Plan, in_full: bool, as_input: bool, is_validated: b
             own.changed = dict.fromkeys(plan.of(cls).converted_fields & own.rules.keys(), ANY_VALUE)
     elif is_declared and not (layout.is_model or own.kind):
         own = NO_NOTE
-    plans = ANY.of(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
+    plans = plan.of_class(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
     fields = [(name, records.usual_key(cls, name, as_input=as_input), plans[name]) for name in layout.names]
     # The validation of a model checks its simple fields.
     return own, [one for one in fields if in_full or not (layout.is_model and one[2].needs_no_note)]

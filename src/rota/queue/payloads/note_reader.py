@@ -94,7 +94,12 @@ def _restored(text: str, note: Note, got: Any, plan: Plan, validate_again: Calla
         if again is INVALID:
             again = got
         final = keeping_generated(final, got, again)
-    return _read(final, used, got, plan, is_snapshot=True)
+    try:
+        return _read(final, used, got, plan, is_snapshot=True)
+    except Unfit:
+        if not snapshot.is_partial:
+            raise
+    return got
 
 
 def _read(note: Note, stored: Any, got: Any, plan: Plan, *, is_snapshot: bool = False) -> Any:

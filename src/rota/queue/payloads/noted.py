@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, records
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.decoders import decoder_of, does_not_fit, explained, needs_pydantic
+from rota.queue.payloads.decoders import Unfit, decoder_of, does_not_fit, explained, needs_pydantic
 from rota.queue.payloads.note import NO_NOTE, Note, Snapshot, checksum_of, format_notes, parse_notes
 from rota.queue.payloads.note_reader import from_notes, read_json, restore
 from rota.queue.payloads.plans import Plan, plan_of
@@ -150,7 +150,7 @@ def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool =
             return text.decoded(validate if names_classes else guess, plan)
         except Exception as error:
             # A job that was enqueued without a payload has `{}`.
-            if plan.takes_none and text == "{}":
+            if plan.takes_none and text == "{}" and not note_of(text).type:
                 return None
             invalid = explained(error)
             if invalid is None and not catches_all:
@@ -219,7 +219,7 @@ def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
 
 def _is_complete(value: Any, text: str, note: Note, plan: Plan) -> bool:
     """Returns whether a value can be restored from its own text. Trying that is slow and runs its validators again."""
-    with suppress(PayloadError):
+    with suppress(PayloadError, Unfit):
         return are_equal(value, from_notes(text, note, plan))
     return False
 

@@ -90,7 +90,7 @@ class Revalidation:
     def _record(self, surveyed: Note, value: Any, json: Any, again: Any, plan: Plan) -> Note:
         cls: Any = type(value)
         fields = records.fields_of(value) or {}
-        plans = plan.of(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
+        plans = plan.of_class(cls).undeclared_fields if plan.is_any else plan.of_class(cls).fields
         is_unchecked = plan.is_any and not records.is_pydantic(cls)
         if type(again) is not cls and not is_unchecked:
             again = converted(plan.of_class(cls), json)

@@ -190,7 +190,7 @@ class _Draft:
         if self._is_valid_as_sent:
             return True
         if needs_pydantic(plan):
-            return is_unchecked
+            return False  # The form that pydantic has written may lack a part.
         # The declared type has validated the models that it names.
         is_validated = not may_change and not survey.has_undeclared
         return is_validated or all(self._returns_equal(column, may_change) for column in survey.to_validate)

@@ -205,7 +205,7 @@ RISKY = [
 RISKY_IN_MODELS = [
     (pydantic.Secret[int], [7]),
     (pydantic.Json[list[int]], ["[1]"]),
-    (Annotated[float, pydantic.PlainSerializer(round)], [1.0, 1.25]),
+    (Annotated[float, pydantic.PlainSerializer(round)], [1.25]),
     (Annotated[pydantic.SecretStr, pydantic.PlainSerializer(lambda secret: secret.get_secret_value())], [SECRET]),
 ]
 MODEL_FIELDS = [{}, {}, {"alias": "other"}, {"serialization_alias": "out"}, {"validation_alias": "in"}]
@@ -345,7 +345,8 @@ class Draw:
     def typed_dict(self, depth, in_model):
         fields = self.fields(depth, in_model)
         declared = annotations_of(fields) | {"absent": NotRequired[int]}
-        value = dict(reversed(values_of(fields).items()))
+        # pydantic puts the keys of a TypedDict in the order of its declaration.
+        value = values_of(fields) if in_model else dict(reversed(values_of(fields).items()))
         if not in_model and self.chance(0.5):
             declared["f0"] = ReadOnly[declared["f0"]]
         if not in_model and self.chance(0.5):

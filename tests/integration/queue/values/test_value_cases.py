@@ -401,6 +401,20 @@ def test_a_generated_default_stays_the_same_in_a_replay(app):
     assert seen[0] == seen[1] != seen[2] == seen[3]
 
 
+def test_a_typed_dict_that_needs_pydantic_keeps_its_other_keys_in_a_step(app):
+    class Answer(TypedDict):
+        pet: Pet | Home | None
+
+    @app.task
+    def ask():
+        return rota.current().step("ask", lambda: {"pet": None, "other": 1}, type=Answer)
+
+    with in_memory(app) as queue:
+        job = ask.enqueue()
+        queue.sync.drain(reraise=True)
+        assert app.sync.result(job) == {"pet": None, "other": 1}
+
+
 def test_json_value_asks_for_plain_json(app):
     sent = {"at": date(2026, 1, 2), "ids": (1,)}
     assert received(app, pydantic.JsonValue, sent) == {"at": "2026-01-02", "ids": [1]}
