@@ -159,6 +159,7 @@ def test_list_and_show_print_json(rota: Rota) -> None:
         "signals",
         "related",
         "messages",
+        "rejected",
         "stream",
     }
     assert {**short, "now": 0} == {**{name: whole[name] for name in short}, "now": 0}

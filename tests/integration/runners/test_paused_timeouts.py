@@ -58,7 +58,7 @@ async def test_a_retry_waits_for_the_busy_runner(migrated_dsn, tmp_path, wait_s)
                 await has_hung.wait()
                 await asyncio.sleep(TIMEOUT_S + ABSENT_S)
                 release.set()
-                assert await app.result(job) == [2, True]
+                assert await app.result(job) == (2, True)
 
 
 async def test_a_rebuild_pauses_the_timeouts_of_a_job_and_its_step_but_a_command_does_not(migrated_dsn, tmp_path):

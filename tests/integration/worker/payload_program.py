@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from django.utils.functional import lazystr
 from django.utils.safestring import SafeString
@@ -19,7 +18,7 @@ class Page:
 
 @dataclass
 class Draft(Page):
-    author: Any = ("Ada", "Lovelace")  # It would arrive as a list.
+    author: str = b"Ada"  # It would arrive as Base64 text.
 
 
 def render(ctx, page: Page):
