@@ -13,7 +13,7 @@ import pytest
 import rota
 from rota.interfaces.sessions import FfmpegProgress, Session, SessionRequest, Stat
 from rota.objects.io.folder import FolderStore
-from rota.runners.client.io import channel
+from rota.runners.client.io import channel, keepalive
 from rota.runners.client.io import http as client_http
 from rota.runners.client.io.client import Engine, EngineOptions
 from rota.runners.client.io.http import GatewayClient
@@ -409,6 +409,34 @@ async def test_sessions_of_one_execution_run_one_after_another(tmp_path: Path) -
         assert order.index("out a") < order.index("in b")
         # The second session is a separate job with its own idempotency key.
         assert len(gateway.jobs) == 3
+
+
+async def test_a_waiting_session_keeps_the_lease_only_while_the_one_before_it_ends(tmp_path, monkeypatch):
+    """An open session reports its own progress, so that its stall is noticed."""
+    monkeypatch.setattr(keepalive, "KEEPALIVE_S", 0.01)
+    gateway, moved, may_end = FakeGateway(), asyncio.Event(), asyncio.Event()
+    cancel = GatewayClient.cancel
+
+    async def slow_cancel(client, job_id):
+        await may_end.wait()
+        return await cancel(client, job_id)
+
+    async def use_session():
+        async with engine.session(session_request(moved=moved.set)):
+            pass
+
+    monkeypatch.setattr(GatewayClient, "cancel", slow_cancel)
+    async with engine_of(gateway, tmp_path) as engine, asyncio.timeout(20):
+        with pytest.raises(LookupError):
+            async with engine.session(session_request()):
+                second = asyncio.create_task(use_session())
+                await asyncio.sleep(0.05)
+                assert not moved.is_set()
+                raise LookupError
+        await moved.wait()
+        assert len(gateway.jobs) == 1
+        may_end.set()
+        await second
 
 
 async def test_a_nested_session_raises_instead_of_deadlocking(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import signal
 from collections import Counter
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
@@ -135,6 +136,35 @@ async def test_a_tenant_at_its_cap_blocks_no_other(migrated_dsn, tmp_path):
         (early,) = await site.add(1, ORG, job={"timeout_s": 600})
         await until(lambda: early in {lease.job_id for lease in site.waits})
         assert site.runs[early].timeout.left_s == site.runs[early].timeout.left_s
+
+
+@pytest.mark.ci
+async def test_a_retry_does_not_stall_while_the_session_of_its_failed_try_ends(migrated_dsn, tmp_path):
+    lease_s, tries = 8, []
+    with fabric_of(migrated_dsn, tmp_path) as fabric:
+        async with rota.App(settings=fabric.settings) as app:
+            runner = await fabric.pool_runner(Devices(await app._database()))
+
+            @app.task(lease_s=lease_s, max_tries=2, retry=rota.Fixed(0.1))
+            async def encode() -> None:
+                ctx = rota.current()
+                tries.append(ctx.job.tries)
+                if ctx.job.tries == 2:
+                    asyncio.get_running_loop().call_later(lease_s, runner.signal, signal.SIGCONT)
+                async with ctx.session("video.compile"):
+                    if ctx.job.tries == 1:
+                        runner.signal(signal.SIGSTOP)  # It cannot confirm the end of the session.
+                        raise LookupError
+
+            worker = app.worker()
+            running = asyncio.create_task(worker.run())
+            try:
+                await app.result(await encode.aenqueue(), timeout_s=60)
+            finally:
+                runner.signal(signal.SIGCONT)
+                worker.stop(now=True)
+                await running
+    assert tries == [1, 2]
 
 
 async def test_a_claim_of_chosen_jobs_keeps_the_limits_and_pauses(migrated_dsn):

@@ -24,6 +24,7 @@ from rota.runners.client.io.execution_lease import ExecutionLeases
 from rota.runners.client.io.execution_lock import ExecutionLocks
 from rota.runners.client.io.http import GatewayClient
 from rota.runners.client.io.job_endings import JobEndings
+from rota.runners.client.io.keepalive import keepalive
 from rota.runners.client.io.opener import Opener, Opening
 from rota.runners.client.io.selector import Selector
 from rota.runners.client.io.session import RunnerSession, SessionServices
@@ -80,8 +81,7 @@ class Engine:
         """Opens a session; see `rota.interfaces.sessions.Sessions.session`."""
         job_request.check(request)
         prefix_of(request)  # refuse an invalid one before a runner is taken
-        with machine_waits.waiting():
-            await self._locks.acquire(request.execution_id)
+        await self._lock(request)
         opening = Opening(request)
         session = None
         try:
@@ -129,6 +129,20 @@ class Engine:
             closing.push_async_callback(self._services.client.close)
             closing.push_async_callback(self._leases.stop)
             await self._endings.stop()
+
+    async def _lock(self, request: SessionRequest) -> None:
+        """Waits until the execution's other sessions have ended.
+
+        An open session reports its own progress. One that is ending, such as that of a failed try, reports none, and
+        its runner can take longer to stop than the calling job's lease.
+        """
+
+        def keep_lease() -> None:
+            if self._locks.is_closing(request.execution_id):
+                request.moved()
+
+        with machine_waits.waiting(), keepalive(keep_lease):
+            await self._locks.acquire(request.execution_id)
 
     async def _close(self, opening: Opening, session: RunnerSession, *, interrupted: bool = False) -> None:
         """Closes a session whose block has not failed. The work is done, so a failure to close is only logged.

@@ -54,6 +54,10 @@ class ExecutionLocks:
         """Notes that the holder's session is closing, so the same task may wait in `acquire` without a deadlock."""
         self._holders[execution_id] = None
 
+    def is_closing(self, execution_id: str) -> bool:
+        """Returns whether the lock has no holder whose session is still open."""
+        return self._holders.get(execution_id) is None
+
     def release(self, execution_id: str) -> None:
         """Releases the execution's lock and wakes the next waiter."""
         queue = self._waiting[execution_id]
