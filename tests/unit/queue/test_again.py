@@ -1,11 +1,16 @@
 """The payload of `rota.Again` is checked and encoded like that of an enqueue."""
 
 from dataclasses import dataclass
+from itertools import count
+from typing import Annotated
 
 import pytest
+from pydantic import AfterValidator, BeforeValidator, Field
 
 import rota
 from rota.testing import in_memory
+
+Doubled = Annotated[int, Field(le=5), AfterValidator(lambda number: number * 2)]
 
 
 @pytest.fixture
@@ -55,6 +60,60 @@ async def test_invalid_arguments_raise_in_the_task(app, payload, reason):
             return str(error)
 
     assert reason in await result_of(app, pages, {"page": 1})
+
+
+@pytest.mark.parametrize("has_step", [False, True])
+@pytest.mark.parametrize(
+    ("annotation", "sent"),
+    [
+        (Doubled, 3),
+        (list[Doubled], [1, 2]),
+        (Annotated[int, BeforeValidator(lambda number: number * 2)], 3),
+    ],
+)
+async def test_an_argument_that_is_passed_on_is_not_converted_again(app, annotation, sent, has_step):
+    seen, generated = [], Field(default_factory=count(1).__next__)
+
+    @app.task
+    async def rounds(kept: annotation, page: Doubled, default: Doubled = 3, made: Doubled = generated):
+        seen.append((kept, default, made))
+        if has_step:
+            await rota.current().step("step", lambda: None)
+        if len(seen) < 3:
+            return rota.Again(payload={"kept": kept, "page": len(seen) + 2, "default": default, "made": made})
+        return page
+
+    assert await result_of(app, rounds, {"kept": sent, "page": 0}) == 8
+    assert seen == [seen[0]] * 3 and seen[0][0] != sent
+
+
+async def test_a_whole_payload_that_is_passed_on_is_not_converted_again(app):
+    seen = []
+
+    @app.job
+    async def rounds(ctx, number: Doubled):
+        seen.append(number)
+        return rota.Again(payload=1 if len(seen) == 2 else number) if len(seen) < 4 else None
+
+    await result_of(app, rounds, 3)
+    assert seen == [6, 6, 2, 2]
+
+
+@pytest.mark.parametrize("change", [lambda items: items.append(2), lambda items: items.append(bool(items.pop()))])
+async def test_an_argument_that_is_changed_in_place_is_a_new_value(app, change):
+    seen = []
+
+    @app.task
+    async def rounds(items: Annotated[list, AfterValidator(list)]):
+        seen.append(repr(items))
+        if len(seen) == 1:
+            change(items)
+            seen.append(repr(items))
+            return rota.Again(payload={"items": items})
+        return None
+
+    await result_of(app, rounds, {"items": [1]})
+    assert seen[0] != seen[1] == seen[2]
 
 
 async def test_the_enqueue_middleware_changes_the_new_payload(app):

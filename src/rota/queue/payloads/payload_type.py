@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, classes, merging, records
 from rota.queue.payloads.note import Note
-from rota.queue.payloads.noted import decoder, note_of, noted
-from rota.queue.payloads.plans import plan_of
+from rota.queue.payloads.noted import ReceivedJson, decoder, note_of, noted, with_its_notes
+from rota.queue.payloads.plans import ANY, plan_of
+from rota.queue.payloads.scalars import are_equal
 from rota.queue.payloads.writer import PAYLOAD, Unreadable, check_keys, write
 
 _COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancelled": 0, "expired": 0}
@@ -47,6 +48,13 @@ class PayloadType:
             if error.text.startswith("{") and self._fits(_with_counts(error.text)):
                 return error.text
             raise
+
+    def encode_again(self, value: Any, received: ReceivedJson) -> str:
+        """Like `encode`, for a job's next payload. What it has received and passes on is not converted again."""
+        with suppress(PayloadError):
+            if is_unchanged(value, self._decode(received)):
+                return noted(received, received.note)
+        return self.encode(value)
 
     def check_text(self, text: str) -> None:
         """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""
@@ -86,6 +94,14 @@ class PayloadType:
 def check_entered(declared: Any, text: str) -> None:
     """Like `PayloadType.check_text`, for that or an annotation."""
     (declared if isinstance(declared, PayloadType) else PayloadType(declared)).check_text(text)
+
+
+def is_unchanged(value: Any, received: Any) -> bool:
+    """Returns whether two values are equal, also in what `==` ignores, such as types and time zones."""
+    if not are_equal(value, received):
+        return False
+    first, second = (with_its_notes(write(one, ANY, PAYLOAD, what="payload")) for one in (value, received))
+    return first == second
 
 
 def _with_counts(text: str) -> str:

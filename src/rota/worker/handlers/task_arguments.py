@@ -8,12 +8,14 @@ import difflib
 import inspect
 import typing
 from collections.abc import Callable, Mapping, Sequence, Set
+from contextlib import suppress
 from functools import cached_property, lru_cache
 from inspect import Parameter
 from typing import Annotated, Any, Final
 from uuid import UUID
 
 import msgspec
+from msgspec.structs import replace
 
 from rota.errors import PayloadError, SettingsError
 from rota.queue.failures import JobFailure
@@ -22,8 +24,8 @@ from rota.queue.payloads import annotations, merging
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_size, encode, key_step, short_path
 from rota.queue.payloads.dict_order import in_order, note_on_keys
 from rota.queue.payloads.note import Note
-from rota.queue.payloads.noted import CustomPayload, NotedJson, decoder, noted
-from rota.queue.payloads.payload_type import PayloadType
+from rota.queue.payloads.noted import CustomPayload, NotedJson, ReceivedJson, decoder, note_of, noted
+from rota.queue.payloads.payload_type import PayloadType, is_unchanged
 from rota.queue.payloads.plans import plan_of
 from rota.queue.payloads.records import is_field_info
 from rota.queue.payloads.writer import ARGUMENT, check_keys, write
@@ -135,7 +137,7 @@ class Arguments(PayloadType, CustomPayload):
         for name, item in named.items():
             argument = self._argument(name)
             try:
-                text = argument.encode(item)
+                text = noted(item, item.note) if type(item) is ReceivedJson else argument.encode(item)
             except PayloadError as error:
                 raise self._invalid(name, error) from None
             fields.append(f"{_key_of(name)}:{text}")
@@ -150,6 +152,33 @@ class Arguments(PayloadType, CustomPayload):
             check_size(compact, what=f"payload of task {self._kind!r}")
         order = note_on_keys(tuple(name for name in named if name not in self._names)).order if self._extra else ()
         return noted(text, Note(order, notes)) if notes or order else text
+
+    def encode_again(self, value: Any, received: ReceivedJson) -> str:
+        """An argument that is passed on keeps its stored text and its snapshot, and a default stays a default."""
+        if not isinstance(value, Mapping):
+            return self.encode(value)
+        stored = split_fields(str(received))
+        named, defaults = dict(value), {}
+        for name, item in value.items():
+            argument = self._find(name)
+            if argument is None or not argument.plan.runs_code:
+                continue
+            with suppress(PayloadError):
+                if name in stored:
+                    part = received.part(name, str(stored[name], "utf-8"))
+                    if is_unchanged(item, argument.decode(part)):
+                        named[name] = part
+                elif name in self._names and is_unchanged(item, self._default(name, received)):
+                    del named[name]
+                    defaults[name] = note_of(received.part(name, "null"))
+        text = self.encode(named)
+        return noted(text, replace(note_of(text), parts=note_of(text).parts | defaults))
+
+    def _default(self, name: str, payload: str) -> Any:
+        field = self._fields.get(name)
+        if field is None or field.is_required():
+            return self._signature.parameters[name].default
+        return markers.default_of(field, self._argument(name).plan, payload, name)
 
     def check_text(self, text: str) -> None:
         """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""

@@ -218,7 +218,8 @@ class Context(StepCalls):
             raise EnqueueError("rota.Again takes a payload, not a job. For a task, pass a dict of its arguments.")
         declared = handler.kind.payload_type
         payload_type = declared if isinstance(declared, PayloadType) else PayloadType(declared)
-        text = payload_type.encode(payload)
+        received = self._host.payload_text
+        text = payload_type.encode(payload) if received is None else payload_type.encode_again(payload, received)
         if middleware := self._host.hooks.enqueue_middleware:
             job = NewJob(self.job.kind, tenant=self.job.tenant, priority=self.job.priority, trace=self.job.trace)
             with enqueueing(middleware, [with_payload(job, text)], handler.registry) as current:
