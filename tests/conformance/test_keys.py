@@ -70,7 +70,7 @@ async def test_running_duplicate_is_left_alone(queue: Queue, make: Callable[[str
 async def test_twenty_enqueues_while_one_runs_leave_one_queued_job(queue: Queue, make: Callable[[str], Dedupe]) -> None:
     first = await queue.enqueue(job(make("k")))
     lease = await queue.claim_one(first.id)
-    added = [await queue.enqueue(job(make("k"), {"n": number})) for number in range(20)]
+    added = [await queue.enqueue(job(make("k"), {"n": [number]})) for number in range(20)]
     assert [answer.created for answer in added] == [True] + 19 * [False]
     # The running job is requeued and meets its duplicate, without affecting other jobs.
     other = await queue.add()
@@ -101,10 +101,10 @@ MERGES: dict[str, tuple[Any, Any, Any]] = {
         {"ids": [1, 2], "deep": {"ids": [2]}},
     ),
     "an only field with lists": ({"a": {"ids": [1], "b": 1}}, {"a": {"ids": [2]}}, {"a": {"ids": [1, 2], "b": 1}}),
-    "an only field without": ({"a": {"b": 1}}, {"a": {"c": {"ids": [2]}}}, {"a": {"c": {"ids": [2]}}}),
     "null": ({"ids": [1], "at": "a"}, {"ids": None, "at": None}, {"ids": [1], "at": None}),
     "array and object": ([1], {"ids": [2]}, {"ids": [2]}),
-    "plain": (1, 2, 2),
+    "no list, equal": (1, 1, 1),
+    "no list, other fields": ({"id": 1, "a": 1}, {"id": 1, "b": 2}, {"id": 1, "a": 1, "b": 2}),
 }
 
 
@@ -115,6 +115,27 @@ async def test_merge_concatenates_arrays_and_replaces_other_values(
     first = await queue.enqueue(NewJob("work", payload=json.dumps(old), dedupe=merge_key("k")))
     await queue.enqueue(NewJob("work", payload=json.dumps(new), dedupe=merge_key("k")))
     assert await payload_of(queue, first.id) == merged
+
+
+@pytest.mark.parametrize("together", [False, True])
+@pytest.mark.parametrize(
+    ("old", "new", "notes"),
+    [
+        (1, 2, None),
+        ([1], 1, None),
+        ({"id": 1}, {"id": 2}, None),
+        ({"ids": [1]}, {"ids": 2}, None),
+        ({"a": {"b": 1}}, {"a": {"c": {"ids": [2]}}}, None),
+        ({"a": {"ids": [1]}}, {"a": {"b": 1}}, None),
+        # The previous release has notes, but no rules for an only argument.
+        ({"a": {"ids": [1]}}, {"a": {"ids": [2]}}, '{"p":{"a":{"t":"shop:A"}}}'),
+    ],
+)
+async def test_a_merge_without_a_list_overwrites_nothing(queue: Queue, old, new, notes, together) -> None:
+    jobs = [job(merge_key("k"), payload, _payload_notes=notes) for payload in (old, new)]
+    batches = [jobs] if together else [[one] for one in jobs]
+    added = [one for batch in batches for one in await queue.enqueue_many(batch)]
+    assert [await payload_of(queue, one.id) for one in added] == [old, new]
 
 
 async def test_debounce_waits_from_the_last_enqueue_with_its_payload(queue: Queue) -> None:

@@ -36,9 +36,6 @@ BEGIN
     END IF;
     RETURN CASE WHEN duplicate.dedupe_scope <> 'queued' AND job.kind <> duplicate.kind THEN false
                 WHEN duplicate.dedupe_scope = 'merge' AND job.limit_key <> duplicate.limit_key THEN false
-                WHEN duplicate.dedupe_scope = 'merge'
-                 AND nullif(split_part(job.payload_notes, chr(10), 1), '')::json ->> 'merge_class'
-                     IS DISTINCT FROM (:notes_of(duplicate))::json ->> 'merge_class' THEN false
                 WHEN duplicate.order_key IS NULL THEN true
                 WHEN job.order_key IS DISTINCT FROM duplicate.order_key OR job.kind <> duplicate.kind
                   OR previous <> job.id THEN false
@@ -56,6 +53,37 @@ BEGIN
     RETURN coalesce((
         SELECT jsonb_build_object(min(f.key), '{}'::jsonb) FROM jsonb_each(payload) AS f
         HAVING count(*) = 1 AND bool_and(f.value @? 'strict $.* ? (@.type() == "array")')), '{}');
+END
+$$;
+
+-- Whether the task would get what both payloads have sent, if they were merged. See queue/payloads/merging.py.
+CREATE FUNCTION :"schema".can_merge(earlier jsonb, earlier_notes text, later jsonb, later_notes text) RETURNS boolean
+    LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    first    jsonb := nullif(split_part(earlier_notes, chr(10), 1), '');
+    own      jsonb := later_notes;
+    argument text := (SELECT r.key FROM jsonb_each(:"schema".merge_rules(later_notes, later)) AS r
+                      WHERE jsonb_typeof(r.value) = 'object');
+BEGIN
+    IF first -> 'merge_class' IS DISTINCT FROM own -> 'merge_class' THEN
+        RETURN false;
+    END IF;
+    -- The order of the operands matters only where one payload would overwrite the other.
+    IF argument IS NULL AND own -> 'merge_rules' IS NULL AND jsonb_typeof(later) <> 'array' THEN
+        IF (jsonb_typeof(earlier) = 'array' OR earlier || later <> later || earlier)
+           AND (:"schema".merged(earlier, later) @? 'strict $.* ? (@.type() == "array")') IS NOT TRUE THEN
+            RETURN false;
+        END IF;
+    END IF;
+    IF strpos(concat(earlier_notes, later_notes), '"c":') = 0 THEN
+        RETURN true;
+    END IF;
+    -- These are the attributes, the changed fields and the rules in the notes on each record.
+    RETURN (
+        SELECT NOT (bool_or(note ? 'a') OR bool_or(note ? 'c') AND NOT bool_and(note ? 'r'))
+        FROM (SELECT line::jsonb -> 1 FROM unnest((string_to_array(earlier_notes, chr(10)))[2:]) AS line
+              UNION ALL VALUES (first), (own)) AS sent(whole),
+             coalesce(CASE WHEN argument IS NULL THEN whole ELSE whole -> 'p' -> argument END, '{}') AS note);
 END
 $$;
 
@@ -136,6 +164,7 @@ DECLARE
     changes boolean := way IN ('replace', 'merge', 'debounce');
     notes   text := :notes_of(duplicate);
     added   jsonb := new_payload;
+    fits    boolean := true;
     due     timestamptz;
     job     :"schema".open_jobs;
 BEGIN
@@ -148,7 +177,10 @@ BEGIN
     IF NOT FOUND THEN
         RETURN CASE WHEN way IN ('forever', 'throttle') THEN 'joined' END;
     END IF;
-    IF (changes OR way = 'queued') AND NOT :"schema".can_stand_in(job, duplicate, new_id, previous) THEN
+    IF way = 'merge' THEN
+        fits := :"schema".can_merge(job.payload, job.payload_notes, added, notes);
+    END IF;
+    IF NOT fits OR (changes OR way = 'queued') AND NOT :"schema".can_stand_in(job, duplicate, new_id, previous) THEN
         UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
         WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
         RETURN CASE WHEN way IN ('replace', 'debounce') AND job.kind = duplicate.kind

@@ -183,7 +183,8 @@ GRANT EXECUTE ON FUNCTION :"schema".has_dependency_changes, :"schema".apply_left
     :"schema".merged_notes, :"schema".add_pending_success, :"schema".offer_signal, :"schema".offer_message,
     :"schema".is_outcome_needed, :"schema".succeed_with_claim, :"schema".arrivals, :"schema".refill TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".offer_jobs TO PUBLIC;
-GRANT EXECUTE ON FUNCTION :"schema".merge_rules, :"schema".start_of_added, :"schema".check_merged TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".merge_rules, :"schema".start_of_added, :"schema".check_merged,
+    :"schema".can_merge TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".machine_failed, :"schema".machine_succeeded, :"schema".begin_machine_trial,
     :"schema".machine_rank, :"schema".machine_refused TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".apply_retries, :"schema".apply_step_changes, :"schema".reopen_join,

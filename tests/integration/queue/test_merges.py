@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
-from pydantic import AfterValidator, BaseModel, RootModel
+from pydantic import AfterValidator, BaseModel, RootModel, field_validator
 
 import rota
 
@@ -59,6 +59,25 @@ class Edits:
 @dataclass
 class Names:
     names: list[str]
+
+
+class Bill(BaseModel):
+    cents: list[int] = []
+    fee: Annotated[int, AfterValidator(lambda euros: euros * 100)] = 0
+
+    @field_validator("cents")
+    @classmethod
+    def from_euros(cls, euros):
+        return [one * 100 for one in euros]
+
+
+@dataclass
+class Total:
+    cents: list[int]
+
+    def __post_init__(self):
+        self.cents = [euros * 100 for euros in self.cents]
+        self.total = sum(self.cents)
 
 
 def collecting(app, annotation):
@@ -188,6 +207,57 @@ async def test_a_merge_key_from_middleware_merges_by_the_type_of_the_payload(pro
         await collect.aenqueue(Data([number], (0, number)))
     await drain()
     assert calls == [Data([1, 2], (0, 2))]
+
+
+@pytest.mark.parametrize("is_task", [False, True])
+@pytest.mark.parametrize(
+    ("sent", "expected"),
+    [
+        ([Bill(cents=[1]), Bill(), Bill(cents=[2])], [([100, 200], 0)]),
+        ([Bill(cents=[1]), {"cents": [2]}, {"cents": [3]}], [([100], 0), ([200, 300], 0)]),
+        ([Bill(), {"cents": [1]}, Bill(), Bill(cents=[2])], [([100], 0), ([200], 0)]),
+        ([Bill(), Bill(fee=1), {"cents": [2]}], [([], 100), ([200], 0)]),
+    ],
+)
+async def test_a_dict_is_not_merged_with_converted_fields(program, is_task, sent, expected):
+    (app, start), calls = program, []
+
+    async def handle(ctx, bill: Bill) -> None:
+        calls.append((bill.cents, bill.fee))
+
+    async def task(bill: Bill) -> None:
+        await handle(None, bill)
+
+    app.task(task, name="collect") if is_task else app.job("collect")(handle)
+    drain = start()
+    for bill in sent:
+        await app.enqueue("collect", {"bill": bill} if is_task else bill, dedupe=KEY)
+    await drain()
+    assert sorted(calls) == expected
+
+
+async def test_a_record_whose_attributes_follow_from_converted_fields_is_not_merged(program):
+    app, start = program
+    collect, calls = collecting(app, Total)
+    drain = start()
+    for euros in ([], [1], [2], [0], [0]):
+        await collect.aenqueue(Total(euros))
+    await drain()
+    assert sorted((call.cents, call.total) for call in calls) == [([], 0), ([0, 0], 0), ([100], 100), ([200], 200)]
+
+
+async def test_enqueues_that_leave_out_a_declared_list_are_merged(program):
+    (app, start), calls = program, []
+
+    @app.task
+    async def export(title: str, ids: list[int] | None = None) -> None:
+        calls.append(title)
+
+    drain = start()
+    for title in "ab":
+        await export.using(dedupe=KEY).aenqueue(title)
+    await drain()
+    assert calls == ["b"]
 
 
 def test_a_merge_without_a_list_is_refused():

@@ -19,8 +19,8 @@ from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import REPLACING, MemoryRows, after
 from rota.queue.new_job import values_of
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_size
-from rota.queue.payloads.merging import MERGE_TOO_LARGE, merged, rules_without_notes
-from rota.queue.payloads.note import merged_notes, parse_notes
+from rota.queue.payloads.merging import MERGE_TOO_LARGE, can_merge, merge_rules, merged
+from rota.queue.payloads.note import merged_notes
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
 
@@ -42,7 +42,7 @@ class MemoryDuplicates:
         new_limit_key = values.get("limit_key", row.limit_key)
         if way is OnDuplicate.MERGE and row.limit_key not in (None, new_limit_key):
             return False
-        if way is OnDuplicate.MERGE and _merge_class(row) != _merge_class(job):
+        if way is OnDuplicate.MERGE and not _can_merge(row, job):
             return False
         if "order_key" not in values:
             return True
@@ -70,9 +70,9 @@ class MemoryDuplicates:
             holders[key] = job
             if holder is None or way is not OnDuplicate.MERGE:
                 continue
-            if (holder.kind, _merge_class(holder)) == (job.kind, _merge_class(job)):
-                payload, _ = _merged(holder, job)
-                holders[key] = structs.replace(holder, payload=payload)
+            if holder.kind == job.kind and _can_merge(holder, job):
+                payload, notes = _merged(holder, job)
+                holders[key] = structs.replace(holder, payload=payload, _payload_notes=notes)
                 try:
                     check_size(payload, what="payload", stored_max=PAYLOAD_BYTES_MAX)
                 except PayloadError:
@@ -220,16 +220,14 @@ def _newer_columns(job: NewJob) -> dict[str, Any]:
     return columns
 
 
-def _merge_class(job: JobRow | NewJob) -> str | None:
-    return parse_notes((job._payload_notes or "").partition("\n")[0] or None).merge_class
+def _can_merge(row: JobRow | NewJob, job: NewJob) -> bool:
+    return can_merge(json.loads(row.payload or "{}"), row._payload_notes, json.loads(job.payload), job._payload_notes)
 
 
 def _merged(row: JobRow | NewJob, job: NewJob) -> tuple[str, str | None]:
     """Returns the merged payload and its notes."""
     added = json.loads(job.payload)
-    rules = rules_without_notes(added)
-    if job._payload_notes is not None:
-        rules = parse_notes(job._payload_notes).merge_rules or {}
+    rules = merge_rules(job._payload_notes, added)
     whole = merged(json.loads(row.payload or "{}"), added, rules)
     text = json.dumps(whole, ensure_ascii=False, separators=(",", ":"))
     return text, merged_notes(row._payload_notes, job._payload_notes, added, whole, rules)

@@ -15,6 +15,7 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations
+from rota.queue.payloads.note import notes_as_sent, parse_notes
 
 type StoredRules = Mapping[str, str | StoredRules]
 """By field: `REPLACE`, or the rules of an object that merges as a whole payload does."""
@@ -124,13 +125,39 @@ def _has_list(rules: Rules, payload: Any) -> bool:
     return any(rules.fields.get(name, rules.other_fields) != REPLACE for name in arrays)
 
 
-def rules_without_notes(payload: Any) -> StoredRules:
-    """Returns the rules for a JSON value that was enqueued in SQL, like the SQL function `merge_rules`."""
+def has_list(payload: Any) -> bool:
+    """Returns whether a JSON value is a list, or has one as a field."""
+    return _has_list(Rules(), payload)
+
+
+def merge_rules(notes: str | None, payload: Any) -> StoredRules:
+    """Returns the rules by which a duplicate merges, like the SQL function."""
+    if notes is not None:
+        return parse_notes(notes).merge_rules or {}
     if isinstance(payload, dict) and len(payload) == 1:
         [(name, value)] = payload.items()
         if isinstance(value, dict) and any(isinstance(field, list) for field in value.values()):
             return {name: {}}
     return {}
+
+
+def can_merge(old: Any, old_notes: str | None, new: Any, new_notes: str | None) -> bool:
+    """Returns whether the task would get what both JSON values have sent if they were merged, like the SQL function."""
+    sent = [*notes_as_sent(old_notes), parse_notes(new_notes)]
+    if sent[0].merge_class != sent[-1].merge_class:
+        return False
+    argument = next((name for name, rule in merge_rules(new_notes, new).items() if rule != REPLACE), None)
+    # A sender that stores rules has checked that its type has a list.
+    if argument is None and sent[-1].merge_rules is None and not has_list(merged(old, new, {})):
+        overwrites = old | new != new | old if isinstance(old, dict) and isinstance(new, dict) else old != new
+        if overwrites:
+            return False
+    records = sent if argument is None else [note.part(argument) for note in sent]
+    # A hook cannot derive its attributes anew without converting the fields again.
+    if any(note.attributes for note in records):
+        return False
+    # The fields of a dict have yet to be converted, and a validator takes a whole list.
+    return all(note.rules for note in records) or not any(note.changed for note in records)
 
 
 def merged(old: Any, new: Any, rules: str | StoredRules) -> Any:

@@ -145,6 +145,12 @@ def parse_notes(notes: str | None) -> Note:
     return note
 
 
+def notes_as_sent(notes: str | None) -> list[Note]:
+    """Returns the note of each enqueue that a payload has been merged from."""
+    first, *merges = (notes or "").split("\n")
+    return [_decode(first or "{}"), *(added for _, added in map(_decode_merge, merges))]
+
+
 def merged_notes(earlier: str | None, later: str | None, added: Any, merged: Any, rules: Any) -> str | None:
     """Returns the notes on a payload that was merged by these rules, like the SQL function."""
     if earlier is None and later is None:
