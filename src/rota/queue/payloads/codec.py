@@ -138,7 +138,8 @@ def encode(
     may_have_nan = extent.may_have_odd_floats and "null" in text
     if may_have_nan and extent is _UNMEASURED:
         may_have_nan = extent_of(value, bytes_max).may_have_odd_floats
-    if may_have_nan or "\\u0000" in text:
+    # The search for a single character is much faster.
+    if may_have_nan or ("\\" in text and "\\u0000" in text):
         fault = _find_fault(value, as_dumped=True)
         if fault is not None:
             raise _cannot_store(what, *fault)

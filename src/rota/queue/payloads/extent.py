@@ -47,23 +47,29 @@ def extent_of(value: Any, bytes_max: int, *, depth_max: int = DEPTH_MAX) -> Exte
         size += len(level)
         for part in level:
             cls: Any = type(part)
-            if cls is str:
+            if cls is str or cls is bytes:
                 size += len(part)
-            elif cls in _SMALL:
                 continue
-            elif cls is float:
+            if cls in _SMALL:
+                continue
+            if cls is float:
                 # Only floats of this magnitude are written without an exponent. NaN has none.
-                has_odd_floats = has_odd_floats or not (1e-5 <= abs(part) < 1e16 or part == 0)
-            elif (parts_of := dict.values if cls is dict else _parts_of(cls)) is not None:
-                has_containers = True
+                if not (1e-5 <= part < 1e16 or -1e16 < part <= -1e-5 or part == 0):
+                    has_odd_floats = True
+                continue
+            if cls is list:
+                below += part
+            elif cls is dict:
+                below += part.values()
+                size += 3 * len(part)  # The quotes of a key, and its colon
+            elif (parts_of := _parts_of(cls)) is not None:
                 below += parts_of(part)
-                size += 3 * len(part) if cls is dict else 0  # The quotes of a key, and its colon
-                if size + len(below) > bytes_max:
-                    return Extent(size + len(below))
-            elif cls is bytes:
-                size += len(part)
             else:
                 has_odd_floats = has_odd_floats or _may_have_floats(cls)
+                continue
+            has_containers = True
+            if size + len(below) > bytes_max:
+                return Extent(size + len(below))
         size += len(below)
         if not has_containers or size > bytes_max:
             return Extent(size, may_have_odd_floats=has_odd_floats)

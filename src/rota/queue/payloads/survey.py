@@ -11,7 +11,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timezone
 from decimal import Decimal
 from itertools import chain, islice, repeat
-from operator import attrgetter, is_not
+from operator import is_not
 from types import NoneType
 from typing import Any, Final
 from uuid import UUID
@@ -23,7 +23,7 @@ from rota.errors import PayloadError
 from rota.queue.payloads import classes, records
 from rota.queue.payloads.codec import encode, is_secret, parts, to_json
 from rota.queue.payloads.dict_order import note_on_keys
-from rota.queue.payloads.layouts import Fields, Layout, field_of, form_of, layout_of, with_unset
+from rota.queue.payloads.layouts import Fields, Layout, field_of, form_of, layout_of
 from rota.queue.payloads.note import DEPTH_MAX, NO_NOTE, Note, note_on_parts
 from rota.queue.payloads.plans import ANY, Plan, Shape
 from rota.queue.payloads.scalars import ATOMS, STANDARD, are_equal, to_builtin
@@ -35,6 +35,8 @@ _ABSENT: Final = frozenset({NoneType, msgspec.UnsetType})
 _PLAIN: Final = ATOMS | _ABSENT
 _SCALARS: Final = frozenset({Decimal, UUID, date, datetime})
 _BINARY: Final = (bytes, bytearray, memoryview)
+_ZONED: Final = (datetime, time)
+_WITH_ARGUMENT: Final = (deque, defaultdict)
 _COLUMNS_MIN: Final = 4
 """With fewer rows than this, all cells of the same type form one column."""
 
@@ -94,15 +96,17 @@ class Survey:
 
     def _column(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
         """Returns the notes on values of the same declared type. `in_full` is the option for these values."""
-        present = set(map(type, values))
-        if len(present) == 1 and plan.cls in present and plan.cls in _SCALARS:
+        present = {type(values[0])} if len(values) == 1 else set(map(type, values))
+        cls: Any = type(values[0]) if len(present) == 1 else None
+        if cls in _SCALARS and cls in plan.classes and not plan.is_open:
             # This is the usual case, which needs none of the decisions below.
             self.is_json = False
-            note = _note_on_scalar(plan.cls if in_full else None, None)
-            return self._in_zones(note, values) if plan.cls is datetime else note
+            note = _note_on_scalar(cls, None) if in_full else NO_NOTE
+            return self._in_zones(note, values) if cls in _ZONED else note
         if self._in_model and float in present:
             # pydantic may write NaN as null.
-            self.has_doubts |= not all(math.isfinite(value) for value in values if type(value) is float)
+            floats = values if cls is float else [value for value in values if type(value) is float]
+            self.has_doubts |= not all(map(math.isfinite, floats))
         if present <= _PLAIN and not (plan.is_open and str in present and _has_rivals(plan, str)):
             return NO_NOTE
         if len(present) == 1:
@@ -178,17 +182,19 @@ class Survey:
         if classes.restored_class(cls) is None or (self._in_model and issubclass(cls, _BINARY)):
             self.has_doubts = True
         note = _note_on_scalar(cls if in_full else None, self._kind(cls, plan))
-        return self._in_zones(note, values) if issubclass(cls, datetime | time) else note
+        return self._in_zones(note, values) if issubclass(cls, _ZONED) else note
 
     def _in_zones(self, note: Note, values: Sequence[Any]) -> Notes:
-        zones = list(map(attrgetter("tzinfo"), values))
-        if len(set(map(type, zones))) == 1 and zones.count(zones[0]) == len(zones):
+        zones = [value.tzinfo for value in values]
+        if len(zones) == 1 or (len(set(map(type, zones))) == 1 and zones.count(zones[0]) == len(zones)):
             return self._in_zone(note, zones[0])
         notes = [self._in_zone(note, zone) for zone in zones]
         return notes[0] if notes.count(notes[0]) == len(notes) else notes
 
     def _in_zone(self, note: Note, zone: Any) -> Note:
-        if zone is not UTC and type(zone) is timezone and zone.utcoffset(None).total_seconds() % 60:
+        if zone is UTC or zone is None:
+            return note
+        if type(zone) is timezone and zone.utcoffset(None).total_seconds() % 60:
             return self.lost("changed")  # JSON has an offset in minutes.
         name = getattr(zone, "key", None)
         return note if name is None else replace(note, zone=name)
@@ -199,7 +205,7 @@ class Survey:
         """Returns what is noted on containers of one class besides their parts."""
         cls: Any = type(values[0])
         kind = self._kind(cls, plan)
-        if issubclass(cls, deque | defaultdict):
+        if issubclass(cls, _WITH_ARGUMENT):
             notes = [Note(kind=kind, argument=_argument_of(value)) for value in values]
             self.is_new |= any(note.argument is not None for note in notes)
             return notes
@@ -212,9 +218,9 @@ class Survey:
 
     def _arrays(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
         own = self._own_note(values, plan)
-        lengths = list(map(len, values))
-        is_table = isinstance(values[0], tuple) and len(values) > lengths[0]
+        is_table = isinstance(values[0], tuple) and len(values) > len(values[0])
         if plan.has_fields or is_table:
+            lengths = list(map(len, values))
             if lengths.count(lengths[0]) != len(lengths):
                 return _grouped(values, lengths, lambda same: self._arrays(same, plan, depth, in_full))
             columns = {}
@@ -226,7 +232,7 @@ class Survey:
         if isinstance(notes, Note):
             return own if notes is NO_NOTE else _each_of(own, lambda note: replace(note, each=notes))
         rest = iter(notes)
-        rows = zip(_listed(own), lengths, strict=False)
+        rows = zip(_listed(own), map(len, values), strict=False)
         return [note_on_parts(note, map(str, range(length)), list(islice(rest, length))) for note, length in rows]
 
     def _mappings(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
@@ -296,8 +302,8 @@ class Survey:
     def _records(self, values: Sequence[Any], plan: Plan, depth: int, in_full: bool) -> Notes:
         """Returns the notes on records of one class that have the same fields."""
         cls: Any = type(values[0])
-        layout = layout_of(cls)
-        in_full = in_full or layout.runs_code or (layout.is_model and not self.is_validated)
+        form = form_of(cls, plan, in_full, self.as_input, self.is_validated)
+        layout, fields, in_full = form.layout, form.fields, form.in_full
         self.has_rules |= in_full
         was_in_record = self._in_validated
         if not was_in_record and (layout.is_model or layout.has_code or layout.has_doubts):
@@ -306,14 +312,14 @@ class Survey:
         self.has_code |= layout.has_code
         self.has_doubts |= layout.has_doubts
         self.trusts_eq &= layout.has_full_eq
-        if plan.is_any or cls not in plan.classes:
+        if not form.is_declared:
             self.has_undeclared = True
             # pydantic may write only the fields of the declared class.
             self.has_doubts |= self._in_model and not plan.is_any
-        own, fields = form_of(cls, plan, in_full, self.as_input, self.is_validated)
-        if own.kind or own.bases:
+        if form.own.kind or form.own.bases:
             self.is_new = True
             classes.written_kind(cls)
+        own = form.with_unset(values) if layout.is_model else form.own
         if not layout.is_regular:
             own, fields = self._with_extras(own, fields, values[0], layout)
 
@@ -325,10 +331,9 @@ class Survey:
             if notes is not NO_NOTE:
                 columns[key] = notes
         self._in_model, self._in_validated = was_in_model, was_in_record
-        notes = with_unset(own, values, layout) if layout.is_model else own
         if layout.has_hooks and not self.is_validated:
-            notes = [self._with_attributes(note, value) for note, value in zip(_listed(notes), values, strict=False)]
-        return _rows(notes, columns, len(values))
+            own = [self._with_attributes(note, value) for note, value in zip(_listed(own), values, strict=False)]
+        return _rows(own, columns, len(values)) if columns else own
 
     def _with_attributes(self, note: Note, record: Any) -> Note:
         """Notes what the hooks of a record may have derived from its fields, if they will not run again to show it."""
@@ -341,13 +346,14 @@ class Survey:
             return replace(note, attributes={name: noted_attribute(value) for name, value in attributes.items()})
         return note
 
-    def _with_extras(self, own: Note, fields: Fields, model: Any, layout: Layout) -> tuple[Note, Fields]:
+    def _with_extras(self, own: Notes, fields: Fields, model: Any, layout: Layout) -> tuple[Notes, Fields]:
         """Adds the fields that the class of a model does not name."""
         extras = list(model.model_extra or ())
-        if own.rules:
-            own = replace(own, rules=own.rules | dict.fromkeys(extras, 0))
-        if extras and self.in_jsonb:
-            own = replace(own, order=note_on_keys((*layout.names, *extras)).order)
+        if not extras:
+            return own, fields
+        rules = dict.fromkeys(extras, 0)
+        order = note_on_keys((*layout.names, *extras)).order if self.in_jsonb else ()
+        own = _each_of(own, lambda note: replace(note, rules=note.rules and note.rules | rules, order=order))
         return own, [*fields, *((name, name, ANY) for name in extras)]
 
 
@@ -449,7 +455,11 @@ def _listed(notes: Notes) -> Iterable[Note]:
 
 
 def _each_of(notes: Notes, change: Callable[[Note], Note]) -> Notes:
-    return change(notes) if isinstance(notes, Note) else list(map(change, notes))
+    """Changes each note once, because those that stay the same object are faster to compare."""
+    if isinstance(notes, Note):
+        return change(notes)
+    changed: dict[int, Note] = {}
+    return [changed.get(id(note)) or changed.setdefault(id(note), change(note)) for note in notes]
 
 
 def _grouped(values: Sequence[Any], keys: Iterable[Hashable], describe: Callable[[list[Any]], Notes]) -> Notes:
@@ -471,9 +481,8 @@ def _rows(own: Notes, columns: Mapping[str, Notes], count: int) -> Notes:
     noted = {key: notes for key, notes in columns.items() if notes is not NO_NOTE}
     if not noted:
         return own
-    shared = {key: notes for key, notes in noted.items() if isinstance(notes, Note)}
-    if len(shared) == len(noted):
-        return _each_of(own, lambda note: replace(note, parts=shared))
+    if list not in map(type, noted.values()):
+        return _each_of(own, lambda note: replace(note, parts=noted))
     rows = []
     for note, *cells in islice(zip(_listed(own), *map(_listed, noted.values()), strict=False), count):
         own_parts = {key: cell for key, cell in zip(noted, cells, strict=True) if cell is not NO_NOTE}

@@ -245,7 +245,8 @@ class _Draft:
             is_final=self._use.is_final,
             is_required=self._use.is_required,
         )
-        if type(self._value) is self._plan.cls and self._use.checks_keys and note == Note(type=note.type):
+        is_declared = type(self._value) is self._plan.cls and self._use.checks_keys
+        if is_declared and not (note.parts or note.unset) and note == Note(type=note.type):
             return self._text
         return noted(self._text, note)
 
@@ -266,7 +267,7 @@ class _Draft:
 def _drafts(value: Any, plan: Plan, use: Use, what: str, encode: Encode) -> Iterator[_Draft]:
     """Yields the distinct JSON forms of a value, the usual one first. Raises `PayloadError` if it has none."""
     errors = []
-    texts = set()
+    texts = []
     for form, as_input in _forms(value, plan, use):
         try:
             text = encode(form, what=what, as_input=as_input)
@@ -276,7 +277,7 @@ def _drafts(value: Any, plan: Plan, use: Use, what: str, encode: Encode) -> Iter
             errors.append(error)
             continue
         if text not in texts:
-            texts.add(text)
+            texts.append(text)
             yield _Draft(value, plan, use, what, text, as_input=as_input)
     if not texts:
         raise errors[-1]

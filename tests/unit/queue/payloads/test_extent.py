@@ -67,7 +67,8 @@ def test_the_depth_has_a_limit(depth, is_too_deep):
 
 
 @pytest.mark.parametrize(
-    ("number", "is_odd"), [(0.0, False), (-2.5, False), (1e16, True), (1e-7, True), (float("nan"), True)]
+    ("number", "is_odd"), [(0.0, False), (1e-5, False), (2.5, False), (1e16, True), (1e-7, True), (float("nan"), True)]
 )
-def test_a_float_that_needs_another_look_is_found(number, is_odd):
-    assert extent_of([1.0, {"a": [1.0, number]}], 1000).may_have_odd_floats is is_odd
+@pytest.mark.parametrize("sign", [1, -1])
+def test_a_float_that_needs_another_look_is_found(number, sign, is_odd):
+    assert extent_of([1.0, {"a": [1.0, sign * number]}], 1000).may_have_odd_floats is is_odd

@@ -27,3 +27,14 @@ def test_a_default_that_was_changed_in_place_stays_unset():
     got = decoder(list[Cart])(text)
     assert got == carts
     assert [cart.model_fields_set for cart in got] == [set(), set(), {"coupon"}]
+
+
+class OpenCart(Cart, extra="allow"):
+    pass
+
+
+def test_extra_fields_do_not_change_the_note_that_other_models_share():
+    for cart in (OpenCart(b=1, a=2), OpenCart(a=2, b=1), OpenCart()):
+        note = note_of(write(cart, plan_of(OpenCart), ARGUMENT, what="payload"))
+        assert note.order[2:] == tuple(cart.model_extra)
+        assert note.unset.keys() == {"items", "coupon"}

@@ -8,6 +8,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import attrs
+import freezegun
 import msgspec
 import pytest
 
@@ -39,6 +40,13 @@ def written(value, annotation=Any, use=ARGUMENT):
 @pytest.mark.parametrize("item", [1, UUID(int=1)])
 def test_the_order_of_keys_is_noted_only_for_jsonb(use, order, item):
     assert note_of(written({"b": item, "a": item}, dict[str, type(item)], use)) == Note(order=order)
+
+
+@pytest.mark.parametrize("annotation", [datetime, datetime | None])
+def test_a_time_zone_is_noted_while_the_clock_is_frozen(annotation):
+    berlin = datetime(2026, 1, 1, tzinfo=ZoneInfo("Europe/Berlin"))
+    with freezegun.freeze_time("2026-01-01"):
+        assert note_of(written(berlin, annotation)).zone == "Europe/Berlin"
 
 
 def test_a_time_zone_is_noted_by_name():
