@@ -18,7 +18,7 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads import numbers
-from rota.queue.payloads.extent import DEPTH_MAX, Extent, extent_of
+from rota.queue.payloads.extent import DEPTH_MAX, Extent, extent_of, with_plain_lists
 from rota.queue.payloads.records import ARRAYS, fields_of, has_serializers, is_pydantic
 from rota.queue.payloads.scalars import ATOMS, to_builtin
 from rota.reflection.introspection import signature_of
@@ -124,6 +124,8 @@ def encode(
         raise _cannot_store(what, *_find_fault(value) or ("$", _TOO_DEEP))
     if extent.bytes_min > bytes_max:
         raise _too_large(what, f"at least {extent.bytes_min:,} bytes of JSON", bytes_max)
+    if extent.has_hidden_items:
+        value = with_plain_lists(value)
     try:
         data = to_json_as_input(value) if as_input else to_json(value)
     except _ENCODE_ERRORS as error:

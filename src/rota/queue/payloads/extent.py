@@ -4,7 +4,9 @@ A list that contains another list twice is small in memory, but its JSON doubles
 level at a time, and stops when it has passed the limit.
 """
 
+import copy
 import functools
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -28,17 +30,20 @@ class Extent(Struct):
     Attributes:
         bytes_min: It has at least this size.
         may_have_odd_floats: Whether it may have NaN, infinity or an exponent.
+        has_hidden_items: Whether it has a subclass of `list` or the like that keeps its items elsewhere, as the
+            errors of a Django form do. msgspec would write that as empty.
     """
 
     bytes_min: int = 0
     is_too_deep: bool = False
     may_have_odd_floats: bool = False
+    has_hidden_items: bool = False
 
 
 def extent_of(value: Any, bytes_max: int, *, depth_max: int = DEPTH_MAX) -> Extent:
     """Measures a value, until it has more than `bytes_max` or `depth_max`."""
     size = 0
-    has_odd_floats = False
+    has_odd_floats = has_hidden_items = False
     level = [value]
     for _ in range(depth_max + 1):
         below: list[Any] = []
@@ -64,6 +69,7 @@ def extent_of(value: Any, bytes_max: int, *, depth_max: int = DEPTH_MAX) -> Exte
                 size += 3 * len(part)  # The quotes of a key, and its colon
             elif (parts_of := _parts_of(cls)) is not None:
                 below += parts_of(part)
+                has_hidden_items |= parts_of is _hidden_items
             else:
                 has_odd_floats = has_odd_floats or _may_have_floats(cls)
                 continue
@@ -72,7 +78,7 @@ def extent_of(value: Any, bytes_max: int, *, depth_max: int = DEPTH_MAX) -> Exte
                 return Extent(size + len(below))
         size += len(below)
         if not has_containers or size > bytes_max:
-            return Extent(size, may_have_odd_floats=has_odd_floats)
+            return Extent(size, may_have_odd_floats=has_odd_floats, has_hidden_items=has_hidden_items)
         level = below
     return Extent(size, is_too_deep=True)
 
@@ -86,7 +92,27 @@ def _parts_of(cls: Any) -> Callable[[Any], Iterable[Any]] | None:
         return records.field_values(cls)
     if issubclass(cls, Mapping):
         return dict.values if issubclass(cls, dict) else cls.values
+    if any(issubclass(cls, base) and cls.__iter__ is not base.__iter__ for base in (list, tuple, set, frozenset)):
+        return _hidden_items
     return iter if issubclass(cls, records.ARRAYS) else None
+
+
+def _hidden_items(container: Iterable[Any]) -> Iterable[Any]:
+    return iter(container)
+
+
+def with_plain_lists(value: Any) -> Any:
+    """Returns a copy of a value in which the containers with hidden items, and those around them, are plain ones."""
+    if not extent_of(value, sys.maxsize).has_hidden_items:
+        return value
+    if (fields := records.fields_of(value)) is not None:
+        record = copy.copy(value)
+        for name, field in fields.items():
+            records.assign(record, name, with_plain_lists(field))
+        return record
+    if isinstance(value, Mapping):
+        return {key: with_plain_lists(item) for key, item in value.items()}
+    return list(map(with_plain_lists, value))
 
 
 @functools.lru_cache(maxsize=1024)

@@ -196,7 +196,7 @@ class Survey:
             return note
         if type(zone) is timezone and zone.utcoffset(None).total_seconds() % 60:
             return self.lost("changed")  # JSON has an offset in minutes.
-        name = getattr(zone, "key", None)
+        name = _zone_name(zone)
         return note if name is None else replace(note, zone=name)
 
     # Containers
@@ -373,6 +373,12 @@ def noted_attribute(value: Any) -> tuple[Any, Note] | None:
         return None
     # Under this plan, a scalar gets its `type` and no `kind`.
     return stored, Survey(in_jsonb=False, in_full=True).note(value, ANY.of(int))
+
+
+def _zone_name(zone: Any) -> str | None:
+    """Returns the IANA name of a `ZoneInfo`, or of a zone of dateutil, which knows only its file."""
+    file = getattr(zone, "_filename", "").rpartition("zoneinfo/")[2]
+    return getattr(zone, "key", None) or (file if file[:1].isalpha() else None)
 
 
 def _fields(record: Any) -> dict[str, Any]:

@@ -6,7 +6,7 @@ from collections import OrderedDict
 from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from typing import TYPE_CHECKING, Annotated, ReadOnly, TypedDict
+from typing import TYPE_CHECKING, Annotated, Any, ReadOnly, TypedDict
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -382,6 +382,34 @@ def test_a_dataclass_that_is_a_dict_arrives_as_that_dict_or_as_declared(app):
     assert_same(OrderedDict(loss=Decimal(1)), received(app, object, output))
     declared = received(rota.App(settings=rota.Settings()), Output, output)
     assert (type(declared), declared.loss, dict(declared)) == (Output, 1, {"loss": 1})
+
+
+@dataclasses.dataclass
+class Rejection:
+    errors: dict[str, list[str]]
+
+
+class Review(pydantic.BaseModel):
+    errors: Any
+
+
+@pytest.mark.parametrize("wrap", [lambda errors: errors, Rejection, Review], ids=lambda wrap: wrap.__name__)
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_the_errors_of_a_django_form_keep_their_messages(app, wrap, is_declared):
+    from django.forms.utils import ErrorDict, ErrorList
+
+    errors = ErrorDict(renderer=object())
+    errors["count"] = ErrorList(["Enter a number."], renderer=object())
+    expected = wrap(errors={"count": ["Enter a number."]})
+    declared = dict[str, list[str]] if type(expected) is dict else type(expected)
+    assert_same(expected, received(app, declared if is_declared else object, wrap(errors=errors)))
+
+
+def test_a_time_zone_of_dateutil_keeps_its_daylight_saving_time(app):
+    from dateutil import tz
+
+    got = received(app, datetime, IN_BERLIN.replace(tzinfo=tz.gettz("Europe/Berlin")))
+    assert_same(IN_BERLIN, got)
 
 
 def test_a_generated_default_stays_the_same_in_a_replay(app):
