@@ -11,17 +11,20 @@ from typing import Any, Final, NoReturn
 import msgspec
 
 from rota.errors import PayloadError, StepError
+from rota.queue.payloads.class_changes import has_added_fields
 from rota.queue.payloads.classes import descendants
 from rota.queue.payloads.decoders import INVALID, converted
 from rota.queue.payloads.losses import Lost
-from rota.queue.payloads.noted import note_of, with_snapshot
-from rota.queue.payloads.plans import plan_of
+from rota.queue.payloads.note import NO_NOTE, Note, parse_notes
+from rota.queue.payloads.noted import note_of, noted, with_snapshot
+from rota.queue.payloads.plans import Plan, plan_of
 from rota.queue.payloads.records import fields_of
 from rota.queue.payloads.scalars import are_equal
-from rota.queue.payloads.subclasses import rebuilt
+from rota.queue.payloads.subclasses import has_subclasses, rebuilt
+from rota.queue.steps import Step
 from rota.steps.replay import run_again
 from rota.steps.result_origins import has_local_results, local_paths, mark_local
-from rota.steps.results import Signature
+from rota.steps.results import Signature, decode_result
 
 _BYTES: Final = "bytes"
 _COLLISION: Final = "colliding keys"
@@ -32,16 +35,54 @@ _LOCAL: Final = "local"
 def notes_on(value: Any, text: str, signature: Signature) -> str | None:
     """Returns all notes for a result that is stored as `text`."""
     note, local = note_of(text), []
+    is_input = _may_be_input(value, note, signature.plan)
+    if note is NO_NOTE and not (is_input or has_local_results(value)):
+        return None
     with suppress(PayloadError):
         if has_local_results(value):
             local = local_paths(value, signature.decode(text))
-        # A value that its validation has not returned as it is may be input to validators and default factories.
-        if signature.plan.runs_code and note.valid_as is None and not are_equal(got := signature.decode(text), value):
+        if is_input and not are_equal(got := signature.decode(text), value):
             note = with_snapshot(text, got, signature.plan)
     notes = msgspec.to_builtins(note)
     if local:
         notes[_LOCAL] = local
     return msgspec.json.encode(notes).decode() if notes else None
+
+
+def _may_be_input(value: Any, note: Note, plan: Plan) -> bool:
+    """Returns whether validators, default factories or the choice of a subclass may still change a result."""
+    if plan.runs_code:
+        return note.valid_as is None
+    if not plan.record_classes:
+        return False
+    has_dicts = type(value) is dict or (type(value) is list and dict in map(type, value))
+    return has_dicts and has_subclasses(plan)
+
+
+def result_of(step: Step, signature: Signature) -> Any:
+    """Decodes the result of a step that is done. Raises `StepError` if it does not fit the type."""
+    if step.notes is None:
+        return decode_result(step.name, step.result, signature.decode)
+    text = step.result or "null"
+    result = decode_result(step.name, noted(text, step.notes), signature.decode)
+    return with_notes(step.name, result, text, step.notes)
+
+
+def may_gain_fields(step: Step, plan: Plan) -> bool:
+    """Returns whether a class in a stored result may generate the value of a field that was added since."""
+    return plan.runs_code or parse_notes(step.notes).has_undeclared_class()
+
+
+def notes_on_added_fields(step: Step, result: Any, plan: Plan) -> str | None:
+    """Returns the notes with which later runs get the same values for added fields, unless those are stored."""
+    text = step.result or "null"
+    if not has_added_fields(text, result):
+        return None
+    stored = noted(text, step.notes)
+    snapshot = with_snapshot(stored, result, plan).snapshot
+    if snapshot is note_of(stored).snapshot:
+        return None
+    return msgspec.json.encode(msgspec.json.decode(step.notes or "{}") | {"snapshot": snapshot}).decode()
 
 
 def with_notes(name: str, got: Any, text: str, notes: str) -> Any:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from itertools import count
 from typing import Annotated
+from uuid import uuid4
 
 import pytest
 from pydantic import AfterValidator, BeforeValidator, Field
@@ -69,6 +70,7 @@ async def test_invalid_arguments_raise_in_the_task(app, payload, reason):
         (Doubled, 3),
         (list[Doubled], [1, 2]),
         (Annotated[int, BeforeValidator(lambda number: number * 2)], 3),
+        (Annotated[str, AfterValidator(lambda text: text + uuid4().hex)], "a"),
     ],
 )
 async def test_an_argument_that_is_passed_on_is_not_converted_again(app, annotation, sent, has_step):

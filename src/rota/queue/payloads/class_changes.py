@@ -4,7 +4,9 @@ from typing import Any
 
 import msgspec
 
+from rota.errors import PayloadError
 from rota.queue.payloads import records
+from rota.queue.payloads.codec import encode
 from rota.queue.payloads.note import ANY_VALUE, NO_NOTE, Note
 from rota.queue.payloads.scalars import are_equal
 
@@ -13,6 +15,32 @@ def has_same_rule(cls: Any, note: Note, name: str) -> bool:
     """Returns whether a field has the type, the constraints and the validators that were noted."""
     has_new_hooks = note.lacks_hooks and records.has_hooks(cls)
     return note.rules.get(name) == records.field_rules(cls).get(name, 0) and not has_new_hooks
+
+
+def has_added_fields(text: str, value: Any) -> bool:
+    """Returns whether the classes of a decoded value have filled in a field that its JSON text lacks."""
+    # The text may have the aliases of a model, or its names.
+    for as_input in (False, True):
+        try:
+            today = encode(value, as_input=as_input)
+        except PayloadError:
+            return False
+        if today == text or not _has_more_keys(msgspec.json.decode(today), msgspec.json.decode(text)):
+            return False
+    return True
+
+
+def _has_more_keys(today: Any, stored: Any) -> bool:
+    pairs = [(today, stored)]
+    while pairs:
+        match pairs.pop():
+            case dict() as new, dict() as old:
+                if not new.keys() <= old.keys():
+                    return True
+                pairs += ((item, old[key]) for key, item in new.items())
+            case list() as new, list() as old:
+                pairs += zip(new, old, strict=False)
+    return False
 
 
 def has_new_rules(today: Any, note: Note, used: Any) -> bool:

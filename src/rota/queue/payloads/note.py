@@ -83,6 +83,12 @@ class Note(Struct, omit_defaults=True):
                 return own
         return self.each or NO_NOTE
 
+    def has_undeclared_class(self) -> bool:
+        """Returns whether it, or the note on a part, names a class of the program that was not declared."""
+        if self.bases or ":" in (self.kind or ""):
+            return True
+        return any(part.has_undeclared_class() for part in (*self.parts.values(), self.each) if part)
+
 
 class Snapshot(Struct, omit_defaults=True):
     """What validators and default factories have made of a stored value.

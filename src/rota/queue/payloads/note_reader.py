@@ -30,6 +30,9 @@ def restore(text: str, note: Note, decode: Callable[[str], Any], plan: Plan) -> 
     if plan.keeps_json and not (note.parts or note.each or note.is_new):
         return in_order(decode(text), note)
     if plan.keeps_json:
+        snapshot = note.snapshot
+        if snapshot and snapshot.text and not snapshot.is_partial and snapshot.source == checksum_of(decode(text)):
+            text, note = snapshot.text, snapshot.note
         return _Reader(note, lambda: msgspec.json.decode(text)).untyped.of(note, plan)(decode(text))
     text = text_in_order(text, note)
     try:
@@ -105,7 +108,9 @@ def _restored(text: str, note: Note, got: Any, plan: Plan, validate_again: Calla
 def _read(note: Note, stored: Any, got: Any, plan: Plan, *, is_snapshot: bool = False) -> Any:
     """Applies one note to a whole value. `got` is the result of its validation, or `INVALID`."""
     reader = _Reader(note, lambda: stored, is_snapshot=is_snapshot)
-    was_valid = got is INVALID and note.valid_as == records.rules_checksum(plan.source) and reader.is_unedited
+    # A record decides for itself which fields of a snapshot it keeps.
+    may_keep = got is INVALID or (is_snapshot and not plan.record_classes)
+    was_valid = may_keep and note.valid_as == records.rules_checksum(plan.source) and reader.is_unedited
     value = reader.value(note, stored, got, plan, keep=was_valid)
     # Otherwise a constraint on a container has failed.
     return value if got is not INVALID or was_valid or reader.has_constructed else INVALID

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, records
+from rota.queue.payloads.class_changes import has_added_fields
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.decoders import Unfit, decoder_of, does_not_fit, explained, needs_pydantic
 from rota.queue.payloads.note import NO_NOTE, Note, Snapshot, checksum_of, format_notes, parse_notes
@@ -18,7 +19,7 @@ from rota.queue.payloads.plans import Plan, plan_of
 from rota.queue.payloads.received import Received
 from rota.queue.payloads.revalidation import Revalidation
 from rota.queue.payloads.scalars import are_equal
-from rota.queue.payloads.subclasses import with_subclasses
+from rota.queue.payloads.subclasses import has_subclasses, with_subclasses
 from rota.queue.payloads.survey import Survey
 
 type Decode = Callable[[str], Any]
@@ -146,8 +147,7 @@ def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool =
         try:
             if not isinstance(text, NotedJson):
                 return guess(text)
-            names_classes = guess is validate or text.note.type or text.note.part(0).type
-            return text.decoded(validate if names_classes else guess, plan)
+            return text.decoded(validate if _names_classes(text.note) else guess, plan)
         except Exception as error:
             # A job that was enqueued without a payload has `{}`.
             if plan.takes_none and text == "{}" and not note_of(text).type:
@@ -158,6 +158,10 @@ def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool =
             raise invalid or does_not_fit(f"its own code raised {type(error).__name__}") from None
 
     return decode
+
+
+def _names_classes(note: Note) -> bool:
+    return bool(note.type or note.part(0).type)
 
 
 def runs_code(payload_type: Any) -> bool:
@@ -190,7 +194,7 @@ def whole_note(
 def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
     """Returns the note with which every later run decodes `text` as `value`, until its classes change."""
     note = note_of(text)
-    if not (plan.runs_code or (not plan.is_any and plan_of(type(value)).runs_code)):
+    if not _may_vary(text, value, plan):
         return note
     try:
         received = encode(value, as_input=True)
@@ -215,6 +219,20 @@ def with_snapshot(text: str, value: Any, plan: Plan) -> Note:
         snapshot.text = received
         snapshot.is_partial = not is_exact and not _is_complete(value, received, final, plan)
     return replace(note, snapshot=snapshot)
+
+
+def _may_vary(text: str, value: Any, plan: Plan) -> bool:
+    """Returns whether another run could decode a text as another value, although no class has changed."""
+    if plan.runs_code or (not plan.is_any and plan_of(type(value)).runs_code):
+        return True
+    note = note_of(text)
+    if note.has_undeclared_class():
+        return has_added_fields(str(text), value)
+    if _names_classes(note) or not has_subclasses(plan):
+        return False
+    # Its fields may have chosen a subclass, which the next worker need not have imported.
+    survey = Survey(in_jsonb=False)
+    return survey.note(value, plan).has_undeclared_class()
 
 
 def _is_complete(value: Any, text: str, note: Note, plan: Plan) -> bool:

@@ -22,7 +22,7 @@ def with_subclasses(decode: Callable[[str], Any], plan: Plan) -> Callable[[str],
 
     def restoring(text: str) -> Any:
         got = decode(text)
-        if not any(map(type.__subclasses__, plan.record_classes)):
+        if not has_subclasses(plan):
             return got
         with suppress(TypeError, ValueError):
             if to_json(got) == text.encode():
@@ -30,6 +30,11 @@ def with_subclasses(decode: Callable[[str], Any], plan: Plan) -> Callable[[str],
         return rebuilt(got, msgspec.json.decode(text), as_subclass, skips_json=True)
 
     return restoring if plan.record_classes else decode
+
+
+def has_subclasses(plan: Plan) -> bool:
+    """Returns whether this process has a subclass of a record in a plan."""
+    return any(map(type.__subclasses__, plan.record_classes))
 
 
 def rebuilt(root: Any, json: Any, change: Callable[[Any, Any, str], Any], *, skips_json: bool = False) -> Any:

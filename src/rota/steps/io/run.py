@@ -65,8 +65,8 @@ from rota.steps.markers import Marker
 from rota.steps.raised import checked_raises, restore_raised
 from rota.steps.reception import Reception
 from rota.steps.replay import Action, Replay, action_for
-from rota.steps.result_notes import with_notes
-from rota.steps.results import Decode, decode_result, decoder_of, misfit, result_decoder, signature_of
+from rota.steps.result_notes import may_gain_fields, notes_on_added_fields, result_of
+from rota.steps.results import Decode, Signature, decode_result, decoder_of, misfit, result_decoder, signature_of
 from rota.steps.tries import TryState, step_failed
 from rota.steps.turns import has_turn
 
@@ -194,12 +194,7 @@ class StepRun:
         """Implements `ctx.step`."""
         name, branches, error = options.name, self.branches, None
         branches.unstarted.pop(name, None)
-        if options.max_tries is not None or options.retry is not None:
-            arguments.check_retries(name, options.max_tries, options.retry)
-        if options.timeout_s is not None:
-            options.timeout_s = arguments.step_timeout(name, options.timeout_s)
-        if options.raises != ():
-            options.raises = checked_raises(name, options.raises)
+        _check_options(options)
         if options.conn is not None:
             branches.records.with_conn.add(name)
         signature = signature_of(name, options.function, options.type)
@@ -234,7 +229,11 @@ class StepRun:
                     await branches.wait_for_event(call, step, tried.failed, ends_run=tried.suspends)
             return step
 
-        step = await self._call(name, STEP, advance, blocking=blocking)
+        replayed: list[Any] = []
+        prepare = None
+        if self.services.job.lease.epoch > 1:
+            prepare = partial(self._store_added_fields, signature, replayed, blocking)
+        step = await self._call(name, STEP, advance, blocking=blocking, before_turn=prepare)
         if step.state is FAILED:
             # An error group's fingerprint includes the text of these two statements, and their function's name.
             if (raised := self._receive_failure(step, options, blocking=blocking)) is not None:
@@ -242,10 +241,21 @@ class StepRun:
             raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
             raise lost_write(name)
-        if step.notes is None:
-            return decode_result(name, step.result, signature.decode)
-        result = decode_result(name, _value_of(step), signature.decode)
-        return with_notes(name, result, step.result or "null", step.notes)
+        return replayed[0] if replayed else result_of(step, signature)
+
+    async def _store_added_fields(
+        self, signature: Signature, replayed: list[Any], blocking: bool, step: Step, replay: Replay
+    ) -> None:
+        """Stores what a changed class has added to a step's result, and leaves that result in `replayed`."""
+        if step is not replay.stored.get(step.name) or not may_gain_fields(step, signature.plan):
+            return
+        try:
+            # A call that is cancelled meanwhile asks again, and must store the same.
+            replayed[:] = replayed or [result_of(step, signature)]
+        except StepError:
+            return  # The call raises it in its turn.
+        if (notes := notes_on_added_fields(step, replayed[0], signature.plan)) is not None:
+            await self.services.replace_notes(step.name, notes, blocking=blocking)
 
     def _receive_failure(self, step: Step, options: StepCall, *, blocking: bool) -> Exception | None:
         """Records that the handler gets a step's failure. Returns the stored exception, if `raises` covers it."""
@@ -654,6 +664,16 @@ class StepRun:
                     # A task and a thread may have loaded at the same time.
                     self._replay = self._replay or Replay(stored)
                 return self._replay
+
+
+def _check_options(options: StepCall) -> None:
+    """Checks the options that a step was given, and brings them into their usual form."""
+    if options.max_tries is not None or options.retry is not None:
+        arguments.check_retries(options.name, options.max_tries, options.retry)
+    if options.timeout_s is not None:
+        options.timeout_s = arguments.step_timeout(options.name, options.timeout_s)
+    if options.raises != ():
+        options.raises = checked_raises(options.name, options.raises)
 
 
 def _value_of(step: Step) -> str:

@@ -29,9 +29,9 @@ from rota.queue.batch_results import BatchReader
 from rota.queue.io.batch_results import SqlBatchReader
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, Finish, NewJob
-from rota.queue.new_job import payload_of, size_of
+from rota.queue.new_job import size_of
 from rota.queue.payloads.note import parse_notes
-from rota.queue.payloads.noted import ReceivedJson
+from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.steps.io.first import IN_RACE
@@ -128,9 +128,12 @@ class Host(ABC):
 
     def decode_payload(self, job: ClaimedJob) -> Any:
         """Returns the payload for the handler, or raises `PayloadError`."""
-        if not self.handler.runs_code:
-            return self.handler.decode(payload_of(job))
-        self.payload_text = ReceivedJson(job.payload, parse_notes(job._payload_notes))
+        if job._payload_notes is None and not self.handler.runs_code:
+            return self.handler.decode(job.payload)
+        note = parse_notes(job._payload_notes)
+        if not (self.handler.runs_code or note.has_undeclared_class()):
+            return self.handler.decode(noted(job.payload, note))
+        self.payload_text = ReceivedJson(job.payload, note)
         return self.handler.decode(self.payload_text)
 
     @property
