@@ -37,7 +37,6 @@ from rota.queue.new_job import (
     key_of,
 )
 from rota.queue.payloads.codec import check_text
-from rota.queue.payloads.noted import noted
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings import Settings
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
@@ -863,9 +862,7 @@ class App(Declarations):
             raise not_found(job_id)
         (row,) = rows
         waiting.polled(job_id, ended=row.state in ENDED)
-        result = (
-            None if row.result is None else self._registry.decode_result(row.kind, noted(row.result, row._result_notes))
-        )
+        result = self._registry.result_in_status(row)
         return status_of(row, result=result, waits=await backend.waits(job_id) if is_deferred(row) else ())
 
     async def steps(self, job: UUID | str | Enqueued) -> list[StepStatus]:

@@ -7,6 +7,7 @@ import msgspec
 from msgspec import Struct
 
 from rota.queue.payloads.codec import encode
+from rota.queue.payloads.losses import Unrestored
 
 
 class Record(Struct, frozen=True):
@@ -21,7 +22,10 @@ class Record(Struct, frozen=True):
     def __getitem__(self, name: str) -> Any:
         if name not in self.__struct_fields__:
             raise KeyError(name)
-        return msgspec.json.decode(encode({name: getattr(self, name)}, bytes_max=sys.maxsize))[name]
+        value = getattr(self, name)
+        if isinstance(value, Unrestored):
+            return value._json
+        return msgspec.json.decode(encode({name: value}, bytes_max=sys.maxsize))[name]
 
     @classmethod
     def __get_pydantic_core_schema__(cls, _source: Any, _handler: Any) -> dict[str, Any]:

@@ -25,7 +25,8 @@ class JobStatus(Record, frozen=True):
         tries: The number of tries (attempts) so far, including one that is running.
         progress: The last stored arguments of `ctx.progress`: `fraction`, `text` and any others. A worker stores them
             about once a second, and when the run ends.
-        result: The return value of a job that is `done`, as `App.result` returns it. Otherwise None.
+        result: The return value of a job that is `done`, as `App.result` returns it. Otherwise None. If it cannot be
+            restored whole, using it raises `PayloadError`, and `dict(status)` has its stored JSON.
         error: Why the last try failed, or why the job was postponed or cancelled. None for a job that is `done`.
         created_at: When the job was enqueued.
         run_after: When it is or was due. For a job that waits for a retry, this is the time of the next try. None

@@ -1,16 +1,19 @@
 """The kinds that an app declares, as far as building jobs and reading results need them. It needs no settings."""
 
 import inspect
+import sys
 import zlib
 from collections.abc import Callable
 from contextlib import suppress
 from types import FunctionType
 from typing import Any, Final, NamedTuple
 
-from rota.errors import EnqueueError
-from rota.queue.job import NewJob
+from rota.errors import EnqueueError, PayloadError
+from rota.queue.job import JobRow, NewJob
 from rota.queue.new_job import KindRules
-from rota.queue.payloads.noted import decoder, standard_values
+from rota.queue.payloads.codec import encode
+from rota.queue.payloads.losses import Unrestored
+from rota.queue.payloads.noted import decoder, json_values, note_of, noted, standard_values
 from rota.queue.payloads.payload_type import PayloadType
 
 _REGISTRATIONS: Final = "__rota_registrations__"
@@ -100,6 +103,19 @@ class Registry:
         """Decodes a stored result: for a task as its return type, and for another program's without its classes."""
         untyped = _UNTYPED if kind in self._rules else standard_values
         return self.result_decoders.get(kind, untyped)(text)
+
+    def result_in_status(self, job: JobRow) -> Any:
+        """Decodes a job's result for a status, which must stay readable and have a JSON form whatever that is."""
+        if job.result is None:
+            return None
+        text = noted(job.result, job._result_notes)
+        try:
+            result = self.decode_result(job.kind, text)
+            if note_of(text).is_new:
+                encode(result, bytes_max=sys.maxsize)  # This uses each part.
+        except PayloadError as error:
+            return Unrestored(f"The result of job {job.id} cannot be restored. {error}", json_values(text))
+        return result
 
 
 class _Registration(NamedTuple):

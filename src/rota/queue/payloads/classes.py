@@ -1,7 +1,7 @@
 """Finds the class that a note names.
 
 A note cannot import a module, except one that the program itself imports lazily. Without an annotation, it can name
-only a standard class, a record, an enum or a named tuple.
+only a standard class, a record, an enum or a named tuple, which its module must have under its own name.
 """
 
 import functools
@@ -10,18 +10,19 @@ import importlib.util
 import sys
 import typing
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from contextvars import ContextVar
 from datetime import time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import Any, Final
 from uuid import UUID
-from weakref import WeakValueDictionary
 
 from rota.queue.payloads import annotations, records
 from rota.queue.payloads.decoders import Unfit
+from rota.queue.payloads.note import Note
 from rota.queue.payloads.plans import Plan
 from rota.queue.payloads.scalars import DATES
 
@@ -34,7 +35,9 @@ STANDARD_KINDS: Final[dict[str, Any]] = {
 """The classes that a note names without a module."""
 _STANDARD_NAMES: Final = {cls: name for name, cls in STANDARD_KINDS.items()}
 _OTHER_TYPES: Final = {"Any": Any, "Union": typing.Union, "bool": bool, "None": type(None), "...": ...}
-_written: Final[WeakValueDictionary[str, type]] = WeakValueDictionary()
+_LOCALS: Final = "<locals>."
+BEING_SENT: Final[ContextVar[Iterable[type]]] = ContextVar("rota_classes_being_sent", default=())
+"""The undeclared classes of a value that its sender reads back to check it. The real reader may declare them."""
 
 
 class ClassNotFound(Unfit):
@@ -47,26 +50,45 @@ class ClassNotFound(Unfit):
         )
 
 
+class LocalClass(Unfit):
+    """A value has a class that no module has. Its name cannot tell it from others that the same code has created."""
+
+    def __init__(self, kind: str) -> None:
+        name = kind.partition(":")[2].rpartition(_LOCALS)[2]
+        super().__init__(
+            f"It has a {name}, whose class a function has created. "
+            "Declare that class as its type, or define it at the top level of a module"
+        )
+
+
 @functools.lru_cache(maxsize=1024)
 def kind_of(cls: type) -> str:
     """Returns the name of a class in the `kind` of a note."""
-    module = records.module_of(cls)
+    if cls in _STANDARD_NAMES:
+        return _STANDARD_NAMES[cls]
+    module, name = records.module_of(cls), cls.__qualname__
+    origin = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
+    if _LOCALS not in name and _in_module(origin.__module__, origin.__qualname__) is not origin:
+        name = _LOCALS + name
     if module == "__main__":
         # Another process may import the script as a module.
         module += "." + _file_stem(sys.modules.get(cls.__module__))
-    return _STANDARD_NAMES.get(cls) or f"{module}:{cls.__qualname__}"
+    return f"{module}:{name}"
+
+
+@functools.lru_cache(maxsize=1024)
+def has_local_part(cls: type) -> bool:
+    """Returns whether the module of a class, or of one of its type arguments, does not have it."""
+    return is_local(Note(kind=kind_of(cls), argument=description(cls)))
+
+
+def is_local(note: Note) -> bool:
+    """Returns whether a note names a class, or has a type argument, that its module does not have."""
+    return _LOCALS in f"{note.kind} {note.argument}"
 
 
 def _file_stem(module: Any) -> str:
     return Path(getattr(module, "__dict__", {}).get("__file__") or "").stem
-
-
-def written_kind(cls: type) -> str:
-    """Like `kind_of`, for a class that this process will then find although no module has it."""
-    kind = kind_of(cls)
-    if kind not in STANDARD_KINDS:
-        _written[kind] = cls
-    return kind
 
 
 @functools.lru_cache(maxsize=1024)
@@ -84,18 +106,33 @@ def declared_class(kind: str, plan: Plan) -> Any:
             return cls
     if kind in STANDARD_KINDS:
         return STANDARD_KINDS[kind] if plan.allows(STANDARD_KINDS[kind]) else None
-    moved = [cls for cls in plan.classes if records.bare_name(cls.__qualname__) == records.bare_name(kind)]
+    moved = [cls for cls in plan.classes if records.bare_name(cls.__qualname__) == _own_name(kind)]
     return moved[0] if len(moved) == 1 else None
+
+
+def _own_name(kind: str) -> str:
+    return records.bare_name(kind).removeprefix(_LOCALS)
+
+
+def class_of_note(note: Note) -> Any:
+    """Returns the class of a note's `kind` for a part without an annotation, or None if this process lacks it."""
+    if is_local(note):
+        return next((cls for cls in BEING_SENT.get() if kind_of(cls) == note.kind), None)
+    generic = from_description(note.argument) if isinstance(note.argument, list) else None
+    return generic or undeclared_class(note.kind or "")
 
 
 def undeclared_class(kind: str) -> Any:
     """Returns the class of this kind for a part without an annotation, or None if this process does not have it."""
     if kind in STANDARD_KINDS:
         return STANDARD_KINDS[kind]
-    cls = imported_class(kind) or _created_class(kind)
-    if cls is None and kind.endswith("]"):
-        # This generic model has a type argument that is not a class, and that this process has not given it yet.
-        return undeclared_class(kind.partition("[")[0])
+    if kind.endswith("]"):
+        # This generic model has a type argument that is not a class, and that this process may not have given it yet.
+        origin = undeclared_class(kind.partition("[")[0])
+        given = [cls for cls in descendants(origin) if kind_of(cls) == kind] if origin else []
+        cls = given[0] if len(given) == 1 else origin
+    else:
+        cls = imported_class(kind)
     if cls is None or restored_class(cls) is not cls or _imports_by_name(cls):
         return None
     return cls
@@ -115,7 +152,24 @@ def is_foreign(kind: str) -> bool:
 def imported_class(name: str) -> Any:
     """Returns the class `module:name` if its module is imported or lazily imported, and otherwise None."""
     module, _, path = name.partition(":")
+    if module.startswith("__main__."):
+        return _in_script(module.removeprefix("__main__."), path)
     import_if_lazy(module)
+    if module not in sys.modules and module.rpartition(".")[2] == _file_stem(sys.modules["__main__"]):
+        module = "__main__"  # The sender has imported the script that this process runs.
+    return _in_module(module, path)
+
+
+def _in_script(stem: str, path: str) -> Any:
+    """Returns a class of a script, which this process runs too, or has imported as a module."""
+    modules = [name for name, module in sys.modules.copy().items() if _file_stem(module) == stem]
+    if "__main__" in modules:
+        return _in_module("__main__", path)
+    found = {cls for module in modules if (cls := _in_module(module, path))}
+    return found.pop() if len(found) == 1 else None
+
+
+def _in_module(module: str, path: str) -> Any:
     found: Any = sys.modules.get(module)
     for attribute in path.split("."):
         # Not `getattr`, which a module may answer with an import.
@@ -132,21 +186,6 @@ def import_if_lazy(module: str) -> None:
             # The set also has the names that are imported from a module.
             with suppress(ModuleNotFoundError):
                 importlib.import_module(name)
-
-
-def _created_class(kind: str) -> Any:
-    """Finds a class that a function has created. The last of a name counts, because each call creates it anew."""
-    name = kind.partition(":")[2]
-    if (written := _written.get(kind)) is not None and "<locals>" not in name:
-        return written
-    below = descendants(object) if written is None else type.__subclasses__(written.__base__ or object)
-    named = [cls for cls in below if type.__getattribute__(cls, "__qualname__") == name]
-    return next((cls for cls in reversed(named) if kind_of(cls) == kind or _script_kind(cls) == kind), None)
-
-
-def _script_kind(cls: type) -> str:
-    """Returns the kind that a class has in a process that runs its module as a script."""
-    return f"__main__.{_file_stem(sys.modules.get(cls.__module__))}:{cls.__qualname__}"
 
 
 def description(annotation: Any) -> Any:

@@ -17,7 +17,8 @@ REASONS: Final = {
     "collision": "has keys that become the same string in JSON",
     "depth": f"is nested over {DEPTH_MAX} levels deep, and is not plain JSON",
     "excluded": "is left out when its record is serialized: remove `exclude`, or declare the record's own class",
-    "private": "is a private attribute, which is not stored: make it a field",
+    "local": "has a class that a function has created: declare it, or define it at the top level of a module",
+    "private": "is a private attribute, which is not stored: make it a public field",
     "secret": MASKED,
     "unknown": "is not a field of the declared class: remove the key, or add the field",
 }
@@ -46,7 +47,18 @@ class Lost:
 
     __bool__ = __len__ = __iter__ = __getitem__ = __eq__ = __hash__ = __str__ = __format__ = _refuse
     __int__ = __float__ = __lt__ = __le__ = __gt__ = __ge__ = __add__ = __radd__ = __sub__ = __rsub__ = _refuse
-    __mul__ = __rmul__ = __truediv__ = __rtruediv__ = __call__ = _refuse
+    __mul__ = __rmul__ = __truediv__ = __rtruediv__ = __call__ = __round__ = __contains__ = _refuse
+
+
+class Unrestored(Lost):
+    """Stands for a value that is stored as `json`, but that this process cannot restore."""
+
+    def __init__(self, message: str, json: Any) -> None:
+        super().__init__(message)
+        self._json = json
+
+    def __repr__(self) -> str:
+        return "<not restored>"
 
 
 def stand_in(reason: str, name: str | None = None) -> Lost:

@@ -164,7 +164,11 @@ class _Reader:
             if self.whole.is_new and got is not INVALID and value is not stored:
                 self.corrections += 1
             return value
-        cls: Any = self._class_of_kind(note, plan) if note.kind and plan.is_open and stored is not None else None
+        cls: Any = None
+        if note.kind and plan.is_open and stored is not None:
+            # A generic record around it may have declared the class.
+            is_validated = plan.is_any and classes.kind_of(got.__class__) == note.kind
+            cls = type(got) if is_validated else self._class_of_kind(note, plan)
         if cls is None and note.kind in ("bytes", "bytearray") and type(got) is str:
             raise Unfit("Expected `str`, got `bytes`")
         if cls is not None and type(got) is not cls:
@@ -207,13 +211,12 @@ class _Reader:
         if cls is not None or not (plan.is_any or note.argument or plan.allows(tuple)):
             return cls
         if kind not in self._classes:
-            generic = classes.from_description(note.argument) if isinstance(note.argument, list) else None
-            self._classes[kind] = generic or classes.undeclared_class(kind)
+            self._classes[kind] = classes.class_of_note(note)
         cls = self._classes[kind]
         if isinstance(note.argument, str) and " ".join(getattr(cls, "_fields", ())) != note.argument:
             cls = named_tuple(kind, note.argument) if kind not in classes.STANDARD_KINDS else cls
         if cls is None and plan.is_any and (self.whole.is_required or not classes.is_foreign(kind)):
-            raise classes.ClassNotFound(kind)
+            raise classes.LocalClass(kind) if classes.is_local(note) else classes.ClassNotFound(kind)
         return cls if cls is not None and plan.allows(cls) else None
 
     def _of_kind(self, cls: Any, note: Note, stored: Any, got: Any, plan: Plan, *, keep: bool) -> Any:

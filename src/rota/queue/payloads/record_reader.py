@@ -57,7 +57,8 @@ class RecordReader:
             return self._corrected(record, self._changed() | (self._with_same_rules() if keeps_all else set()))
         # A union in a field may need its note. Such a record is validated field by field.
         needs_notes = self._reader.whole.is_new and self._note.parts and not records.is_pydantic(self._cls)
-        if not (needs_notes or (self._note.rules and self._reader.is_unedited)):
+        has_losses = any(part.lost for part in self._note.parts.values())
+        if not (needs_notes or has_losses or (self._note.rules and self._reader.is_unedited)):
             return got
         try:
             return self._constructed()

@@ -182,7 +182,7 @@ class Revalidation:
                 note.attributes.pop(name, None)
                 note.parts[name] = self._survey.lost("private")
             elif not are_equal(item, records.fields(cls)[name].default):
-                note.parts[name] = self._survey.lost("excluded")
+                note.parts[name] = self._survey.lost("private" if name.startswith("_") else "excluded")
 
 
 def arrives(sent: Any, got: Any, plan: Plan) -> bool:

@@ -56,6 +56,7 @@ class Survey:
         is_json: Whether the value consists only of JSON values.
         has_rules: Whether a record can be built without validation.
         is_new: Whether a note has a class or a loss, which the previous release does not read.
+        kinds: The classes that only a note names.
         has_losses: Whether a part is lost.
         to_validate: The columns of the outermost records that their class may change or refuse.
         has_undeclared: Whether one of them is not of its declared class.
@@ -81,6 +82,7 @@ class Survey:
         self.has_rules = self.is_new = self.has_losses = self.has_code = self.has_doubts = self.has_undeclared = False
         self.is_json = self.trusts_eq = True
         self.to_validate: list[Sequence[Any]] = []
+        self.kinds: list[Any] = []
         # Where the walk is: in a model, in a dict that is input for one, and in a record of `to_validate`.
         self._in_model = self._for_model = self._in_validated = False
 
@@ -166,7 +168,8 @@ class Survey:
         if cls in (dict, list, str) and not _has_rivals(plan, cls):
             return None
         self.is_new = True
-        return classes.written_kind(cls)
+        self.kinds.append(cls)
+        return classes.kind_of(cls)
 
     # Scalars
 
@@ -211,7 +214,7 @@ class Survey:
             return notes
         if kind is None:
             return NO_NOTE
-        if hasattr(cls, "_fields") and classes.imported_class(kind) is not cls:
+        if hasattr(cls, "_fields") and classes.has_local_part(cls):
             # Database drivers create such a class for each query.
             return Note(kind=kind, argument=" ".join(cls._fields))
         return Note(kind=kind)
@@ -318,7 +321,7 @@ class Survey:
             self.has_doubts |= self._in_model and not plan.is_any
         if form.own.kind or form.own.bases:
             self.is_new = True
-            classes.written_kind(cls)
+            self.kinds.append(cls)
         own = form.with_unset(values) if layout.is_model else form.own
         if not layout.is_regular:
             own, fields = self._with_extras(own, fields, values[0], layout)

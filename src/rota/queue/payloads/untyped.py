@@ -16,7 +16,7 @@ import msgspec
 
 from rota.queue.payloads import classes, records
 from rota.queue.payloads.decoders import INVALID, Unfit, build_container, converted
-from rota.queue.payloads.losses import stand_in
+from rota.queue.payloads.losses import Unrestored, stand_in
 from rota.queue.payloads.note import NO_NOTE, Note
 from rota.queue.payloads.plans import ANY, Plan, Shape
 from rota.queue.payloads.scalars import STANDARD
@@ -62,7 +62,11 @@ class Restorers:
     def _new(self, note: Note, plan: Plan) -> Restore:
         if note.lost and self._has_stand_ins:
             return lambda _: stand_in(note.lost or "")
-        cls = self._find_class(note, plan) if note.kind and plan.is_open else None
+        try:
+            cls = self._find_class(note, plan) if note.kind and plan.is_open else None
+        except classes.LocalClass as error:
+            problem = f"This value cannot be restored. {error}."
+            return lambda stored: None if stored is None else Unrestored(problem, stored)
         of_class = None if cls is None else plan.of(cls)
         if of_class is None:
             return self._for_json(note, plan)

@@ -14,10 +14,11 @@ import msgspec
 
 from rota.errors import PayloadError
 from rota.queue.payloads.adapters import adapter_of
+from rota.queue.payloads.classes import BEING_SENT, has_local_part
 from rota.queue.payloads.codec import encode, parts, short_path, to_json, to_json_as_input
 from rota.queue.payloads.decoders import INVALID, decoder_of, needs_pydantic, takes_as_it_is
 from rota.queue.payloads.dict_order import note_on_keys
-from rota.queue.payloads.losses import REASONS, find_loss, refusal
+from rota.queue.payloads.losses import REASONS, Unrestored, find_loss, refusal
 from rota.queue.payloads.note import NO_NOTE, Note
 from rota.queue.payloads.noted import decoder, noted, whole_note
 from rota.queue.payloads.plans import ANY, Plan
@@ -210,6 +211,10 @@ class _Draft:
     def revalidate(self) -> None:
         """Writes the notes that say what validation must not change, and what is lost."""
         self._survey(in_full=True)
+        with BEING_SENT.set(self.survey.kinds):
+            self._read_back()
+
+    def _read_back(self) -> None:
         walk = Revalidation(self.survey, is_finished=self._use.is_finished, ignores_clock=self._use is SIGNAL)
         self._note = walk.note(self._note, self._value, msgspec.json.decode(self._text), self._again, self._plan)
         try:
@@ -231,7 +236,10 @@ class _Draft:
             _refuse_losses(self._note, self._text, self._use, self._what)
         if self._error is not None and not self._use.is_finished:
             raise self._error
-        return self._noted()
+        text = self._noted()
+        if self._use is ARGUMENT and any(map(has_local_part, self.survey.kinds)):
+            _refuse_local_classes(text, self._plan, self._what)
+        return text
 
     def _noted(self) -> str:
         if self._note is NO_NOTE and not self._is_valid_as_sent:
@@ -296,6 +304,13 @@ def _refuse_losses(note: Note, text: str, use: Use, what: str) -> None:
     loss = find_loss(note, msgspec.json.decode(text), use.refused)
     if loss is not None:
         raise refusal(what, *loss)
+
+
+def _refuse_local_classes(text: str, plan: Plan, what: str) -> None:
+    """Raises `PayloadError` if a reader with this plan cannot tell which class a part has."""
+    for path, part in parts(decoder(plan, catches_all=True)(text)):
+        if isinstance(part, Unrestored):
+            raise refusal(what, path, "local")
 
 
 def _is_flat(value: dict[Any, Any]) -> bool:

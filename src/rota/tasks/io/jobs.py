@@ -18,11 +18,9 @@ from rota.queue.admin.task_arguments import ForeignTask, check_named_task, obsta
 from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry, kind_of
 from rota.queue.history.retry_plan import StepChoice
-from rota.queue.job import JobRow
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.new_job import job_id_of
 from rota.queue.payloads.codec import check_text, cut_text
-from rota.queue.payloads.noted import noted
 from rota.tasks.io.foreign_tasks import foreign_task, may_have_foreign_tasks
 
 LIMIT_MAX: Final = 10_000
@@ -82,7 +80,7 @@ class Jobs:
         below = HIGHEST_ID if after is None else job_id_of(after)
         async with self._source(checked, conn) as source:
             found = await source.page(await _filter(checked, source), limit=limit, below=below)
-        return [listed_job(job, result=self._result(job), waits=waits) for job, waits in found]
+        return [listed_job(job, result=self._app._registry.result_in_status(job), waits=waits) for job, waits in found]
 
     async def count(self, *, conn: Any = None, **conditions: Unpack[JobConditions]) -> int:
         """Returns the number of matching jobs. It is neither capped nor estimated, so a large count takes time."""
@@ -177,9 +175,6 @@ class Jobs:
                 yield DatabaseJobSource(joined)
         else:
             yield DatabaseJobSource(await self._app._at_home(conditions.wanted.tenant or None)._database())
-
-    def _result(self, job: JobRow) -> Any:
-        return job.result and self._app._registry.decode_result(job.kind, noted(job.result, job._result_notes))
 
 
 @cache
