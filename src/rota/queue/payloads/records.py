@@ -8,7 +8,7 @@ import typing
 import zlib
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -137,14 +137,17 @@ def allows_extras(cls: Any) -> bool:
 def field_values(cls: Any) -> Callable[[Any], Iterable[Any]]:
     """Returns a fast function that lists the values of `fields_of`."""
     names = list(fields(cls))
-    get_all = attrgetter(*names) if len(names) > 1 and not allows_extras(cls) else None
+    is_model = is_pydantic(cls)
+    # The attribute of a model's deprecated field would warn.
+    getter: Any = itemgetter if is_model else attrgetter
+    get_all = getter(*names) if len(names) > 1 and not allows_extras(cls) else None
 
     def values(record: Any) -> Iterable[Any]:
         try:
             if get_all is not None:
-                found: Iterable[Any] = get_all(record)
+                found: Iterable[Any] = get_all(record.__dict__ if is_model else record)
                 return found
-        except AttributeError:
+        except AttributeError, KeyError:
             pass
         return (fields_of(record) or {}).values()
 

@@ -412,6 +412,16 @@ def test_a_time_zone_of_dateutil_keeps_its_daylight_saving_time(app):
     assert_same(IN_BERLIN, got)
 
 
+class Contact(pydantic.BaseModel):
+    name: str
+    fax: str = pydantic.Field("", deprecated=True)
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_deprecated_field_causes_no_warning(app):
+    assert received(app, Contact, Contact(name="a", fax="1")) == Contact(name="a", fax="1")
+
+
 def test_a_generated_default_stays_the_same_in_a_replay(app):
     seen = []
 
