@@ -25,7 +25,7 @@ from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, c
 from rota.queue.conditions import KeyLimit, checked_conditions
 from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
 from rota.queue.payloads.codec import check_text
-from rota.queue.payloads.merging import has_list, stored_rules
+from rota.queue.payloads.merging import has_list, merge_class_of, stored_rules
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.payload_type import UNDECLARED, PayloadType
@@ -236,11 +236,12 @@ def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any
     rules = (payload_type or UNDECLARED).merge_rules(payload)
     value = json.decode(job.payload)
     stored = stored_rules(rules, value, kind=job.kind)
-    if not stored and not rules.merge_class and has_list(value):
+    merge_class = merge_class_of(rules, value)
+    if not stored and not merge_class and has_list(value):
         return job
     note = parse_notes(job._payload_notes)
     # A payload that has passed through JSON, as in a middleware, has only its notes to show its class.
-    note = structs.replace(note, merge_rules=stored, merge_class=rules.merge_class or note.merge_class)
+    note = structs.replace(note, merge_rules=stored, merge_class=merge_class or note.merge_class)
     return with_payload(job, noted(job.payload, note))
 
 

@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Annotated, TypedDict
+from typing import Annotated, Any, TypedDict
 from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
-from pydantic import AfterValidator, BaseModel, RootModel, field_validator
+from pydantic import AfterValidator, AliasChoices, BaseModel, Field, RootModel, field_validator
 
 import rota
 
@@ -234,6 +234,42 @@ async def test_a_dict_is_not_merged_with_converted_fields(program, is_task, sent
         await app.enqueue("collect", {"bill": bill} if is_task else bill, dedupe=KEY)
     await drain()
     assert sorted(calls) == expected
+
+
+class Aliased(BaseModel, validate_by_name=True):
+    user_ids: list[int] = Field(alias="userIds")
+
+
+class Chosen(BaseModel, validate_by_name=True):
+    user_ids: list[int] = Field(validation_alias=AliasChoices("userIds", "users"))
+
+
+@pytest.mark.parametrize(
+    ("annotation", "sent", "expected"),
+    [
+        (Aliased, [Aliased(userIds=[1]), {"user_ids": [2]}, {"userIds": [3]}, {"userIds": [4]}], [[1, 2], [3, 4]]),
+        (Aliased, [{"userIds": [1]}, Aliased(userIds=[2])], [[1], [2]]),
+        (Chosen, [Chosen(users=[1]), {"users": [2]}, {"users": [3]}, {"userIds": [4]}], [[1], [2, 3], [4]]),
+    ],
+)
+async def test_a_field_is_not_merged_with_its_alias(program, annotation, sent, expected):
+    app, start = program
+    collect, calls = collecting(app, annotation)
+    drain = start()
+    for value in sent:
+        await collect.aenqueue(value)
+    await drain()
+    assert sorted(call.user_ids for call in calls) == expected
+
+
+async def test_a_dict_is_not_merged_with_an_undeclared_record(program):
+    app, start = program
+    collect, calls = collecting(app, Any)
+    drain = start()
+    for value in ({"ids": [1], "more": [7]}, Data([2], (0, 0)), Data([3], (0, 0))):
+        await collect.aenqueue(value)
+    await drain()
+    assert sorted(calls, key=repr) == [Data([2, 3], (0, 0)), {"ids": [1], "more": [7]}]
 
 
 async def test_a_record_whose_attributes_follow_from_converted_fields_is_not_merged(program):

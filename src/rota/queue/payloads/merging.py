@@ -38,6 +38,7 @@ class Rules:
         other_fields: The same for the other entries of a mapping.
         only_argument: The name and the rules of a task's only argument.
         merge_class: The class of a record whose type allows others too. It merges only with its own class.
+        aliases: The alias of each field of a model that has one, or None if that is a path or a choice.
     """
 
     shape: _Shape = "unknown"
@@ -45,6 +46,7 @@ class Rules:
     other_fields: _Shape = "unknown"
     only_argument: tuple[str, Rules] | None = None
     merge_class: str | None = None
+    aliases: Mapping[str, str | None] = frozendict()
 
 
 def rules_for(annotation: Any, value: Any) -> Rules:
@@ -53,12 +55,14 @@ def rules_for(annotation: Any, value: Any) -> Rules:
     cls: Any = type(value)
     of_entries: Any = Any
     types: dict[str, Any] = {}
+    aliases: dict[str, str | None] = {}
     for one in allowed:
         origin = typing.get_origin(one) or one
         if not isinstance(origin, type):
             continue
         if annotations.has_fields(origin):
             types |= _stored_fields(origin)
+            aliases |= _aliases(origin)
         elif issubclass(origin, Mapping) and len(typing.get_args(one)) == 2:
             of_entries = typing.get_args(one)[1]
 
@@ -77,7 +81,7 @@ def rules_for(annotation: Any, value: Any) -> Rules:
         [(name, item)] = given.items()
         only_argument = name, _rules_without_type(item)
     fields = {name: _shape_of(declared, given.get(name)) for name, declared in types.items()}
-    return Rules(_shape_of(annotation, value), fields, _shape_of(of_entries, None), only_argument, merge_class)
+    return Rules(_shape_of(annotation, value), fields, _shape_of(of_entries, None), only_argument, merge_class, aliases)
 
 
 def _rules_without_type(value: Any) -> Rules:
@@ -89,8 +93,29 @@ def rules_for_arguments(types: Mapping[str, Any], values: Mapping[str, Any], *, 
     fields = {name: _shape_of(annotation, values.get(name)) for name, annotation in types.items()}
     if only is None:
         return Rules(fields=fields)
-    own = rules_for(types[only], values.get(only))
-    return Rules(fields=fields, only_argument=(only, own), merge_class=own.merge_class)
+    value = values.get(only)
+    cls: Any = type(value)
+    own = rules_for(types[only], value)
+    # Without a type, the argument arrives as the last class that was sent, which has no place for other fields.
+    is_undeclared = types[only] in (Any, object) and annotations.is_record(cls)
+    name = cls.__qualname__ if is_undeclared else own.merge_class
+    return Rules(fields=fields, only_argument=(only, own), merge_class=name)
+
+
+def merge_class_of(rules: Rules, payload: Any) -> str | None:
+    """Returns what a JSON value must share with another to merge with it: its class, and how it spells its fields."""
+    own = rules
+    if rules.only_argument is not None and isinstance(payload, dict):
+        name, own = rules.only_argument
+        payload = payload.get(name)
+    if not own.aliases or not isinstance(payload, dict):
+        return rules.merge_class
+    # A model reads only one of a field's name and its alias.
+    by_alias = payload.keys() & set(own.aliases.values())
+    is_mixed = by_alias and payload.keys() & own.aliases.keys()
+    has_paths = None in own.aliases.values()
+    spelling = sorted(payload) if is_mixed or has_paths else bool(by_alias)
+    return f"{rules.merge_class or ''} {spelling}"
 
 
 def stored_rules(rules: Rules, payload: Any, *, kind: str) -> StoredRules:
@@ -186,6 +211,11 @@ def _stored_fields(cls: Any) -> dict[str, Any]:
         aliases = field.validation_alias, field.serialization_alias
         types |= {alias: field.annotation for alias in aliases if isinstance(alias, str)}
     return types
+
+
+def _aliases(cls: Any) -> dict[str, str | None]:
+    given = {name: field.validation_alias for name, field in getattr(cls, "model_fields", {}).items()}
+    return {name: one if isinstance(one, str) else None for name, one in given.items() if one not in (None, name)}
 
 
 def _shape_of(annotation: Any, value: Any) -> _Shape:
