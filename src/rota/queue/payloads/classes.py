@@ -57,7 +57,7 @@ class LocalClass(Unfit):
         name = kind.partition(":")[2].rpartition(_LOCALS)[2]
         super().__init__(
             f"It has a {name}, whose class a function has created. "
-            "Declare that class as its type, or define it at the top level of a module"
+            "Declare that class as its type, or define it under that name at the top level of a module"
         )
 
 
@@ -142,9 +142,11 @@ _imports_by_name: Final = functools.lru_cache(maxsize=1024)(records.imports_by_n
 
 
 def is_foreign(kind: str) -> bool:
-    """Returns whether a class belongs to another program: a script, or a package that is not installed here."""
-    package = kind.partition(":")[0].partition(".")[0]
-    if package == "__main__" or not package.isidentifier():
+    """Returns whether a class belongs to another program: another script, or a package that is not installed here."""
+    package, _, rest = kind.partition(":")[0].partition(".")
+    if package == "__main__":
+        return rest != _file_stem(sys.modules["__main__"])
+    if not package.isidentifier():
         return True
     return package not in sys.modules and importlib.util.find_spec(package) is None
 
@@ -179,6 +181,8 @@ def _in_module(module: str, path: str) -> Any:
 
 def import_if_lazy(module: str) -> None:
     """Runs the program's `lazy import` of a module, or of a package that may import it."""
+    if module == "pydantic.root_model" and "pydantic" in sys.modules:
+        importlib.import_module(module)  # `pydantic.RootModel` is such an import too.
     names = module.split(".")
     for length in range(1, len(names) + 1):
         name = ".".join(names[:length])

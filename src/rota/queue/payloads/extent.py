@@ -30,7 +30,7 @@ class Extent(Struct):
     Attributes:
         bytes_min: It has at least this size.
         may_have_odd_floats: Whether it may have NaN, infinity or an exponent.
-        has_hidden_items: Whether it has a subclass of `list` or the like that keeps its items elsewhere, as the
+        has_hidden_items: Whether it has a subclass of `list` that keeps its items elsewhere, as the
             errors of a Django form do. msgspec would write that as empty.
     """
 
@@ -92,7 +92,7 @@ def _parts_of(cls: Any) -> Callable[[Any], Iterable[Any]] | None:
         return records.field_values(cls)
     if issubclass(cls, Mapping):
         return dict.values if issubclass(cls, dict) else cls.values
-    if any(issubclass(cls, base) and cls.__iter__ is not base.__iter__ for base in (list, tuple, set, frozenset)):
+    if issubclass(cls, list) and cls.__iter__ is not list.__iter__:
         return _hidden_items
     return iter if issubclass(cls, records.ARRAYS) else None
 
@@ -102,7 +102,7 @@ def _hidden_items(container: Iterable[Any]) -> Iterable[Any]:
 
 
 def with_plain_lists(value: Any) -> Any:
-    """Returns a copy of a value in which the containers with hidden items, and those around them, are plain ones."""
+    """Returns a copy of a value in which the lists with hidden items, and those around them, are plain ones."""
     if not extent_of(value, sys.maxsize).has_hidden_items:
         return value
     if (fields := records.fields_of(value)) is not None:

@@ -57,6 +57,9 @@ class Unrestored(Lost):
         super().__init__(message)
         self._json = json
 
+    __class__ = property(Lost._refuse)
+    """`isinstance` asks for this, and would otherwise answer no for the class that was sent."""
+
     def __repr__(self) -> str:
         return "<not restored>"
 

@@ -1,7 +1,9 @@
 """A class that a function has created is restored only where it is declared, because others may have its name."""
 
+import asyncio
 import dataclasses
 import enum
+import platform
 from collections import namedtuple
 from typing import Any
 
@@ -64,6 +66,37 @@ def test_a_result_of_a_local_class_is_kept_until_that_is_declared(app, make):
         queue.sync.drain(reraise=True)
         assert queue.job(job.id).state == "done"
     assert seen and all(seen)
+
+
+@dataclasses.dataclass
+class Reply:
+    answer: Any
+
+
+@pytest.mark.parametrize("wrap", [lambda answer: [answer], Reply], ids=["list", "record"])
+def test_a_check_of_its_class_raises_instead_of_taking_another_branch(app, wrap):
+    sent = local_dataclass()
+
+    @app.task
+    async def work():
+        ctx = rota.current()
+        results = await asyncio.gather(ctx.step("bare", lambda: sent), ctx.step("wrapped", lambda: wrap(sent)))
+        for answer in (results[0], results[1].answer if wrap is Reply else results[1][0]):
+            with pytest.raises(rota.PayloadError, match="Answer"):
+                isinstance(answer, type(sent))
+
+    with in_memory(app) as queue:
+        job = work.enqueue()
+        queue.sync.drain(reraise=True)
+        assert queue.job(job.id).state == "done"
+
+
+def test_a_named_tuple_with_a_computed_field_is_restored(app):
+    work = app.task(lambda: rota.current().step("uname", platform.uname).system, name="work")
+    with in_memory(app) as queue:
+        job = work.enqueue()
+        queue.sync.drain(reraise=True)
+        assert app.sync.result(job) == platform.system()
 
 
 def test_rows_whose_classes_have_one_name_keep_their_own_fields(app):

@@ -108,6 +108,13 @@ SCRIPT = """
 """
 
 
+def test_a_new_process_finds_the_root_model_of_pydantic(site):
+    site.write("import pydantic\nmake = app.task(lambda: pydantic.RootModel[list[int]]([1]), name='make')")
+    job = site.run("print(make.enqueue().id)")
+    assert site.rota("worker", "shop:app", "--burst", **loaded.FRESH).status == 0
+    assert site.run(f"print(app.sync.result('{job}').root)", **loaded.FRESH) == "[1]"
+
+
 def run_script(site, *args):
     done = run([sys.executable, "shop.py", *args], folder=site.folder, environ=site.environ)
     assert done.status == 0, done.err
