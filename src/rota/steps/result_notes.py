@@ -15,7 +15,7 @@ from rota.queue.payloads.class_changes import has_added_fields
 from rota.queue.payloads.classes import descendants
 from rota.queue.payloads.decoders import INVALID, converted
 from rota.queue.payloads.losses import Lost
-from rota.queue.payloads.note import NO_NOTE, Note, parse_notes
+from rota.queue.payloads.note import Note, parse_notes
 from rota.queue.payloads.noted import note_of, noted, with_snapshot
 from rota.queue.payloads.plans import Plan, plan_of
 from rota.queue.payloads.records import fields_of
@@ -35,13 +35,10 @@ _LOCAL: Final = "local"
 def notes_on(value: Any, text: str, signature: Signature) -> str | None:
     """Returns all notes for a result that is stored as `text`."""
     note, local = note_of(text), []
-    is_input = _may_be_input(value, note, signature.plan)
-    if note is NO_NOTE and not (is_input or has_local_results(value)):
-        return None
     with suppress(PayloadError):
         if has_local_results(value):
             local = local_paths(value, signature.decode(text))
-        if is_input and not are_equal(got := signature.decode(text), value):
+        if _may_be_input(value, note, signature.plan) and not are_equal(got := signature.decode(text), value):
             note = with_snapshot(text, got, signature.plan)
     notes = msgspec.to_builtins(note)
     if local:
@@ -61,11 +58,9 @@ def _may_be_input(value: Any, note: Note, plan: Plan) -> bool:
 
 def result_of(step: Step, signature: Signature) -> Any:
     """Decodes the result of a step that is done. Raises `StepError` if it does not fit the type."""
-    if step.notes is None:
-        return decode_result(step.name, step.result, signature.decode)
     text = step.result or "null"
     result = decode_result(step.name, noted(text, step.notes), signature.decode)
-    return with_notes(step.name, result, text, step.notes)
+    return result if step.notes is None else with_notes(step.name, result, text, step.notes)
 
 
 def may_gain_fields(step: Step, plan: Plan) -> bool:

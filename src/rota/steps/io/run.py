@@ -241,7 +241,9 @@ class StepRun:
             raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
             raise lost_write(name)
-        return replayed[0] if replayed else result_of(step, signature)
+        if replayed:
+            return replayed[0]
+        return result_of(step, signature) if step.notes else decode_result(name, step.result, signature.decode)
 
     async def _store_added_fields(
         self, signature: Signature, replayed: list[Any], blocking: bool, step: Step, replay: Replay

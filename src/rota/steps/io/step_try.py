@@ -38,6 +38,7 @@ from rota.steps.io.threads import Abandonment, StepThreads, start_watched
 from rota.steps.raised import encode_raised, is_outcome
 from rota.steps.replay import Replay, idempotency_key
 from rota.steps.result_notes import notes_on
+from rota.steps.result_origins import has_local_results
 from rota.steps.results import Signature, encode_result
 from rota.steps.tries import CANCELLED, FailedTry, TryState, retry_in_s
 
@@ -361,8 +362,10 @@ class StepTry(Struct):
             raise value
         if self.services.was_interrupted(in_thread=in_thread):
             raise self.branches.must_stop(name)
-        text = encode_result(name, value, self.signature.plan)
-        result, notes = str(text), notes_on(value, text, self.signature)
+        plan = self.signature.plan
+        result, notes = encode_result(name, value, plan), None
+        if type(result) is not str or plan.runs_code or plan.record_classes or has_local_results(value):
+            result, notes = str(result), notes_on(value, result, self.signature)
         self.replay.count_result(name, result)
         ran_s = time.monotonic() - self.began
         lease, place = self.services.job.lease, self.place
