@@ -237,11 +237,12 @@ def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any
     value = json.decode(job.payload)
     stored = stored_rules(rules, value, kind=job.kind)
     merge_class = merge_class_of(rules, value)
-    if not stored and not merge_class and has_list(value):
+    if not (stored or merge_class or rules.limits) and has_list(value):
         return job
     note = parse_notes(job._payload_notes)
     # A payload that has passed through JSON, as in a middleware, has only its notes to show its class.
     note = structs.replace(note, merge_rules=stored, merge_class=merge_class or note.merge_class)
+    note.merge_limits = rules.limits
     return with_payload(job, noted(job.payload, note))
 
 

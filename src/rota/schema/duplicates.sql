@@ -68,6 +68,16 @@ BEGIN
     IF first -> 'merge_class' IS DISTINCT FROM own -> 'merge_class' THEN
         RETURN false;
     END IF;
+    -- Each limit has the path of a list, and the most items that its type allows.
+    IF EXISTS (
+        SELECT FROM jsonb_array_elements(coalesce(own -> 'merge_limits', first -> 'merge_limits')) AS l(pair),
+             LATERAL (SELECT ARRAY(SELECT jsonb_array_elements_text(l.pair -> 0))) AS p(keys)
+        WHERE (l.pair -> 1)::bigint < (SELECT sum(jsonb_array_length(v.list))
+                                       FROM (VALUES (earlier #> p.keys), (later #> p.keys)) AS v(list)
+                                       WHERE jsonb_typeof(v.list) = 'array')
+    ) THEN
+        RETURN false;
+    END IF;
     -- The order of the operands matters only where one payload would overwrite the other.
     IF argument IS NULL AND own -> 'merge_rules' IS NULL AND jsonb_typeof(later) <> 'array' THEN
         IF (jsonb_typeof(earlier) = 'array' OR earlier || later <> later || earlier)

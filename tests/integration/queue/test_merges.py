@@ -262,6 +262,49 @@ async def test_a_field_is_not_merged_with_its_alias(program, annotation, sent, e
     assert sorted(call.user_ids for call in calls) == expected
 
 
+class Short(BaseModel):
+    ids: list[int] | None = Field(max_length=3)
+    name: str = Field("", max_length=1)
+
+
+@dataclass
+class ShortData:
+    ids: Annotated[list[int], msgspec.Meta(max_length=3)] | None
+
+
+SHORT_LIST = Annotated[list[int], Field(max_length=3)]
+
+
+@pytest.mark.parametrize("annotation", [Short, ShortData, SHORT_LIST], ids=["model", "dataclass", "parameter"])
+async def test_a_list_is_merged_only_up_to_its_max_length(program, annotation):
+    app, start = program
+    collect, calls = collecting(app, annotation)
+    drain = start()
+    for ids in ([1], [2, 3], [4], [5]):
+        await collect.aenqueue(ids if annotation is SHORT_LIST else annotation(ids=ids))
+    await drain()
+    assert sorted(getattr(call, "ids", call) for call in calls) == [[1, 2, 3], [4, 5]]
+
+
+async def test_the_max_length_of_a_payload_or_of_one_of_several_arguments_limits_a_merge(program):
+    (app, start), calls = program, []
+
+    @app.job
+    async def whole(ctx, ids: SHORT_LIST):
+        calls.append(ids)
+
+    @app.task
+    async def several(name: str, ids: list[int] = Field(max_length=3)):  # noqa: B008
+        calls.append(ids)
+
+    drain = start()
+    for ids in ([1], [2, 3], [4]):
+        await app.enqueue(whole, ids, dedupe=KEY)
+        await several.using(dedupe=rota.merge_key("other")).aenqueue("name", ids)
+    await drain()
+    assert sorted(calls) == [[1, 2, 3], [1, 2, 3], [4], [4]]
+
+
 async def test_a_dict_is_not_merged_with_an_undeclared_record(program):
     app, start = program
     collect, calls = collecting(app, Any)

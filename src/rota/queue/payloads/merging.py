@@ -4,8 +4,9 @@ JSON does not tell a list from an array that is one value, such as a size, nor a
 field. So an enqueue derives rules from the payload's type, and stores them in its notes.
 """
 
+import functools
 import typing
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from types import NoneType
@@ -14,8 +15,8 @@ from typing import Any, Final, Literal
 import msgspec
 
 from rota.errors import PayloadError
-from rota.queue.payloads import annotations
-from rota.queue.payloads.note import notes_as_sent, parse_notes
+from rota.queue.payloads import annotations, records
+from rota.queue.payloads.note import ListLimit, notes_as_sent, parse_notes
 
 type StoredRules = Mapping[str, str | StoredRules]
 """By field: `REPLACE`, or the rules of an object that merges as a whole payload does."""
@@ -39,6 +40,7 @@ class Rules:
         only_argument: The name and the rules of a task's only argument.
         merge_class: The class of a record whose type allows others too. It merges only with its own class.
         aliases: The alias of each field of a model that has one, or None if that is a path or a choice.
+        limits: The lists that have a `max_length`.
     """
 
     shape: _Shape = "unknown"
@@ -47,6 +49,7 @@ class Rules:
     only_argument: tuple[str, Rules] | None = None
     merge_class: str | None = None
     aliases: Mapping[str, str | None] = frozendict()
+    limits: tuple[ListLimit, ...] = ()
 
 
 def rules_for(annotation: Any, value: Any) -> Rules:
@@ -69,7 +72,7 @@ def rules_for(annotation: Any, value: Any) -> Rules:
     merge_class = None
     given = value if isinstance(value, Mapping) else {}
     if annotations.is_record(cls):
-        types = _stored_fields(cls)
+        types = dict(_stored_fields(cls))
         given = {name: getattr(value, name, None) for name in annotations.of_fields(cls)}
         if [typing.get_origin(one) or one for one in allowed] not in ([cls], [Any]):
             merge_class = cls.__qualname__
@@ -81,7 +84,9 @@ def rules_for(annotation: Any, value: Any) -> Rules:
         [(name, item)] = given.items()
         only_argument = name, _rules_without_type(item)
     fields = {name: _shape_of(declared, given.get(name)) for name, declared in types.items()}
-    return Rules(_shape_of(annotation, value), fields, _shape_of(of_entries, None), only_argument, merge_class, aliases)
+    limits = (*_limits((), annotation), *_limits_of_fields(types))
+    shape, other_fields = _shape_of(annotation, value), _shape_of(of_entries, None)
+    return Rules(shape, fields, other_fields, only_argument, merge_class, aliases, limits)
 
 
 def _rules_without_type(value: Any) -> Rules:
@@ -92,14 +97,15 @@ def rules_for_arguments(types: Mapping[str, Any], values: Mapping[str, Any], *, 
     """Returns the rules for the arguments of a task. `only` is the name of its parameter, if it has just one."""
     fields = {name: _shape_of(annotation, values.get(name)) for name, annotation in types.items()}
     if only is None:
-        return Rules(fields=fields)
+        return Rules(fields=fields, limits=tuple(_limits_of_fields(types)))
     value = values.get(only)
     cls: Any = type(value)
     own = rules_for(types[only], value)
     # Without a type, the argument arrives as the last class that was sent, which has no place for other fields.
     is_undeclared = types[only] in (Any, object) and annotations.is_record(cls)
     name = cls.__qualname__ if is_undeclared else own.merge_class
-    return Rules(fields=fields, only_argument=(only, own), merge_class=name)
+    limits = tuple(((only, *path), length) for path, length in own.limits)
+    return Rules(fields=fields, only_argument=(only, own), merge_class=name, limits=limits)
 
 
 def merge_class_of(rules: Rules, payload: Any) -> str | None:
@@ -171,6 +177,9 @@ def can_merge(old: Any, old_notes: str | None, new: Any, new_notes: str | None) 
     sent = [*notes_as_sent(old_notes), parse_notes(new_notes)]
     if sent[0].merge_class != sent[-1].merge_class:
         return False
+    for path, length_max in sent[-1].merge_limits or sent[0].merge_limits:
+        if _length_at(old, path) + _length_at(new, path) > length_max:
+            return False
     argument = next((name for name, rule in merge_rules(new_notes, new).items() if rule != REPLACE), None)
     # A sender that stores rules has checked that its type has a list.
     if argument is None and sent[-1].merge_rules is None and not has_list(merged(old, new, {})):
@@ -183,6 +192,12 @@ def can_merge(old: Any, old_notes: str | None, new: Any, new_notes: str | None) 
         return False
     # The fields of a dict have yet to be converted, and a validator takes a whole list.
     return all(note.rules for note in records) or not any(note.changed for note in records)
+
+
+def _length_at(payload: Any, path: Sequence[str]) -> int:
+    for key in path:
+        payload = payload.get(key) if isinstance(payload, dict) else None
+    return len(payload) if isinstance(payload, list) else 0
 
 
 def merged(old: Any, new: Any, rules: str | StoredRules) -> Any:
@@ -202,15 +217,32 @@ def merged(old: Any, new: Any, rules: str | StoredRules) -> Any:
     return result
 
 
-def _stored_fields(cls: Any) -> dict[str, Any]:
+@functools.lru_cache(maxsize=1024)
+def _stored_fields(cls: Any) -> Mapping[str, Any]:
     """Returns the annotations of a class's fields, under each name that they may have in JSON."""
-    types = dict(annotations.of_fields(cls))
+    types = annotations.declared_fields(cls, include_extras=True)
     if issubclass(cls, msgspec.Struct):
         return dict(zip(cls.__struct_encode_fields__, map(types.get, cls.__struct_fields__), strict=True))
-    for field in getattr(cls, "model_fields", {}).values():
-        aliases = field.validation_alias, field.serialization_alias
-        types |= {alias: field.annotation for alias in aliases if isinstance(alias, str)}
+    for name, field in getattr(cls, "model_fields", {}).items():
+        keys = name, field.validation_alias, field.serialization_alias
+        types |= {key: field.rebuild_annotation() for key in keys if isinstance(key, str)}
     return types
+
+
+def _limits_of_fields(types: Mapping[str, Any]) -> Iterator[ListLimit]:
+    for name, annotation in types.items():
+        yield from _limits((name,), annotation)
+
+
+def _limits(path: tuple[str, ...], annotation: Any) -> Iterator[ListLimit]:
+    """Yields the `max_length` of a list's annotation, as pydantic or msgspec declares it."""
+    if _shape_of(annotation, None) != "list":
+        return
+    for member in annotations.members(annotation):
+        for one in annotations.unwrapped(member)[1]:
+            for constraint in one.metadata if records.is_field_info(one) else [one]:
+                if (length := getattr(constraint, "max_length", None)) is not None:
+                    yield path, length
 
 
 def _aliases(cls: Any) -> dict[str, str | None]:

@@ -16,6 +16,9 @@ DEPTH_MAX: Final = 100
 ANY_VALUE: Final = 0
 """The checksum of a note that applies to every value of its field, or to a merged payload."""
 
+type ListLimit = tuple[tuple[str, ...], int]
+"""The keys that lead to a list in a payload, and the most items that its type allows."""
+
 
 class Note(Struct, omit_defaults=True):
     """The note on one part of a value.
@@ -49,6 +52,7 @@ class Note(Struct, omit_defaults=True):
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
         merge_class: Likewise; see `merging.Rules`.
+        merge_limits: Likewise.
     """
 
     order: tuple[str, ...] = field(default=(), name="o")
@@ -74,6 +78,7 @@ class Note(Struct, omit_defaults=True):
     snapshot: Snapshot | None = None
     merge_rules: Any = None
     merge_class: str | None = None
+    merge_limits: tuple[ListLimit, ...] = ()
 
     def part(self, key: str | int) -> Note:
         """Returns the note on a key or an index, which may be empty."""

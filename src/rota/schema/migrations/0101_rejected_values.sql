@@ -1,5 +1,5 @@
 -- Keeps the signals and messages that do not fit the type of their wait or receive.
--- routines: bc571c47dc
+-- routines: f90fa0b618
 
 CREATE TABLE :"schema".rejected_values (
     job_id      uuid        NOT NULL,
