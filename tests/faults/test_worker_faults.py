@@ -367,7 +367,8 @@ def test_an_unstoppable_job_makes_its_process_exit(jobs: Jobs, team: Workers, ki
 def test_a_worker_suspended_for_longer_than_its_lease_takes_no_further_step(
     jobs: Jobs, team: Workers, kind: str
 ) -> None:
-    first = team.start()
+    # A worker also exits if its event loop is slow to stop the job, as it can be on a busy machine.
+    first = team.start(FAULTS_LOOP_BLOCKED_S="30")
     job = jobs.add(kind, until="go")
     jobs.until_step(job, MOVE)
     pause_ns = now_ns()

@@ -60,6 +60,9 @@ if "FAULTS_GRACE_S" in os.environ:
     # Shorten the grace periods that have no setting.
     executor.KILL_GRACE_S = heartbeat.TAKEN_GRACE_S = float(os.environ["FAULTS_GRACE_S"])  # type: ignore[attr-defined, misc]
 
+if "FAULTS_LOOP_BLOCKED_S" in os.environ:
+    executor.LOOP_BLOCKED_S = float(os.environ["FAULTS_LOOP_BLOCKED_S"])
+
 if "FAULTS_DRAIN_S" in os.environ:
     retirement.DRAIN_S = float(os.environ["FAULTS_DRAIN_S"])  # type: ignore[misc]
 
