@@ -362,7 +362,8 @@ async def test_a_full_scratch_disk_fails_only_the_commands_that_need_space(tiny_
         assert filled.exit == 1
         assert filled.stderr_line is not None
         assert "No space" in filled.stderr_line
-        await until(lambda: not list(tiny_disk.glob("*/*/big")), what="the room is back")
+        # A folder that is removed after the disk has been filled below would make room again.
+        await until(lambda: not list(tiny_disk.glob("*/*/")), what="both used folders are removed")
         assert (await b.run("sh", ["true"])).ok
         for number in range(10):
             try:
