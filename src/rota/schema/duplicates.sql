@@ -90,7 +90,8 @@ BEGIN
     END IF;
     -- These are the attributes, the changed fields and the rules in the notes on each record.
     RETURN (
-        SELECT NOT (bool_or(note ? 'a') OR bool_or(note ? 'c') AND NOT bool_and(note ? 'r'))
+        SELECT NOT (bool_or(note ? 'a' OR jsonb_array_length(jsonb_path_query_array(note, '$.c.*')) > 1)
+                    OR bool_or(note ? 'c') AND NOT bool_and(note ? 'r'))
         FROM (SELECT line::jsonb -> 1 FROM unnest((string_to_array(earlier_notes, chr(10)))[2:]) AS line
               UNION ALL VALUES (first), (own)) AS sent(whole),
              coalesce(CASE WHEN argument IS NULL THEN whole ELSE whole -> 'p' -> argument END, '{}') AS note);

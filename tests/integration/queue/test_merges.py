@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
-from pydantic import AfterValidator, AliasChoices, BaseModel, Field, RootModel, field_validator
+from pydantic import AfterValidator, AliasChoices, BaseModel, Field, RootModel, field_validator, model_validator
 
 import rota
 
@@ -78,6 +78,37 @@ class Total:
     def __post_init__(self):
         self.cents = [euros * 100 for euros in self.cents]
         self.total = sum(self.cents)
+
+
+@dataclass
+class Order:
+    items: list[int]
+    derived: int = 0
+
+    def __post_init__(self):
+        self.derived = sum(self.items)
+
+
+class OrderModel(BaseModel):
+    items: list[int]
+    derived: int = 0
+
+    @model_validator(mode="after")
+    def add_up(self):
+        self.derived = sum(self.items)
+        return self
+
+
+class CountedCents(Order):
+    def __post_init__(self):
+        self.items = [euros * 100 for euros in self.items]
+        self.derived = len(self.items)
+
+
+class SummedCents(Order):
+    def __post_init__(self):
+        self.items = [euros * 100 for euros in self.items]
+        self.derived = sum(self.items)
 
 
 def collecting(app, annotation):
@@ -323,6 +354,30 @@ async def test_a_record_whose_attributes_follow_from_converted_fields_is_not_mer
         await collect.aenqueue(Total(euros))
     await drain()
     assert sorted((call.cents, call.total) for call in calls) == [([], 0), ([0, 0], 0), ([100], 100), ([200], 200)]
+
+
+@pytest.mark.parametrize("is_declared", [True, False])
+async def test_a_derived_field_agrees_with_the_merged_list(program, is_declared):
+    (app, start), calls = program, []
+    tasks = {}
+    for cls in (Order, OrderModel, CountedCents, SummedCents):
+
+        async def collect(order: cls if is_declared else Any) -> None:
+            calls.append((type(order).__name__, order.items, order.derived))
+
+        tasks[cls] = app.task(collect, name=cls.__name__, max_tries=1)
+    drain = start()
+    for cls, task in tasks.items():
+        for number in (1, 2):
+            await task.using(dedupe=rota.merge_key(cls.__name__)).aenqueue(cls(items=[number]))
+    await drain()
+    assert sorted(calls) == [
+        ("CountedCents", [100, 200], 2),
+        ("Order", [1, 2], 3),
+        ("OrderModel", [1, 2], 3),
+        ("SummedCents", [100], 100),
+        ("SummedCents", [200], 200),
+    ]
 
 
 async def test_enqueues_that_leave_out_a_declared_list_are_merged(program):

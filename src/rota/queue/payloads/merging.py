@@ -187,8 +187,8 @@ def can_merge(old: Any, old_notes: str | None, new: Any, new_notes: str | None) 
         if overwrites:
             return False
     records = sent if argument is None else [note.part(argument) for note in sent]
-    # A hook cannot derive its attributes anew without converting the fields again.
-    if any(note.attributes for note in records):
+    # What follows from a converted field cannot be derived anew. Of two changed fields, either may follow the other.
+    if any(note.attributes or len(note.changed) > 1 for note in records):
         return False
     # The fields of a dict have yet to be converted, and a validator takes a whole list.
     return all(note.rules for note in records) or not any(note.changed for note in records)

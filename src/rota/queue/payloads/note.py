@@ -41,6 +41,7 @@ class Note(Struct, omit_defaults=True):
         attributes: Those beside the fields that another validation would change, each with its JSON value and its note,
             or with None if it is not stored.
         lacks_hooks: Whether the class had no `__post_init__` or the like, which `rules` does not show.
+        is_merged: Whether a merge has combined several records, so that its hooks must derive their fields anew.
 
     Attributes of a whole value:
         checksum: That of the value, if it may be restored although its validation fails. A record with `attributes`
@@ -70,6 +71,7 @@ class Note(Struct, omit_defaults=True):
     unset: dict[str, int] = field(default={}, name="u")
     attributes: dict[str, tuple[Any, Note] | None] = field(default={}, name="a")
     lacks_hooks: bool = field(default=False, name="n")
+    is_merged: bool = field(default=False, name="m")
     checksum: int | None = None
     valid_as: int | None = None
     is_final: bool = False
@@ -214,6 +216,7 @@ def _appended(old: Note, new: Note, starts: Any) -> Note:
         changed=new.changed | dict.fromkeys(converted, ANY_VALUE),
         # The items keep their notes, but no sender has validated the merged list itself.
         rules={name: rule for name, rule in new.rules.items() if name not in extended - set(converted)},
+        is_merged=bool(new.rules),
         checksum=None if old.checksum is None and new.checksum is None else ANY_VALUE,
         valid_as=None,
         is_required=old.is_required or new.is_required,

@@ -257,7 +257,7 @@ class _Reader:
         if not records.is_pydantic(cls):
             return RecordReader(self, ANY.of(cls), note, json).read_unchecked()
         json = in_order(json, note)
-        record = RecordReader(self, ANY.of(cls), note, json).read(INVALID, keep=True)
+        record = RecordReader(self, ANY.of(cls), note, json).read(INVALID, keep=not note.is_merged)
         # The decoder raises the reason.
         return decoder_of(ANY.of(cls))(to_json(json)) if record is INVALID else record
 

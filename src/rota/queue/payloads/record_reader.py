@@ -83,7 +83,8 @@ class RecordReader:
             if field.is_required and name not in values:
                 raise does_not_fit(f"A {self._cls.__name__} lacks the field `{name}`")
         self._check_attributes(set())
-        return self._completed(self._without_validation(values), values)
+        kept = self._changed() if self._note.is_merged else values.keys()
+        return self._completed(self._without_validation(values), {name: values[name] for name in values.keys() & kept})
 
     def _changed(self) -> set[str]:
         """Returns the fields that the class has converted before, unless they have been edited since."""
@@ -170,7 +171,8 @@ class RecordReader:
 
         `derived` are the fields and attributes that the hooks change each time they run.
         """
-        self._apply(record, self._with_same_rules() if self._reader.is_unedited else set())
+        is_as_sent = self._reader.is_unedited and not self._note.is_merged
+        self._apply(record, self._with_same_rules() if is_as_sent else set())
         stored = {name for name in fields_of(record) or () if self._key(name)} | self._note.attributes.keys()
         # Both records were built from the same fields, so an attribute that differs between them is random.
         random = _differing(_state(record), rebuilt) if derived else set()
