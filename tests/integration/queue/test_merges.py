@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from datetime import datetime
+from decimal import Decimal
 from typing import Annotated, Any, TypedDict
 from zoneinfo import ZoneInfo
 
@@ -97,6 +98,16 @@ class OrderModel(BaseModel):
     def add_up(self):
         self.derived = sum(self.items)
         return self
+
+
+@dataclass
+class UntypedOrder:
+    items: list[Any]
+    derived: Decimal = Decimal(0)
+
+    def __post_init__(self):
+        self.items = [Decimal(item) if isinstance(item, int) else item for item in self.items]
+        self.derived = sum(self.items)
 
 
 class CountedCents(Order):
@@ -360,7 +371,7 @@ async def test_a_record_whose_attributes_follow_from_converted_fields_is_not_mer
 async def test_a_derived_field_agrees_with_the_merged_list(program, is_declared):
     (app, start), calls = program, []
     tasks = {}
-    for cls in (Order, OrderModel, CountedCents, SummedCents):
+    for cls in (Order, OrderModel, UntypedOrder, CountedCents, SummedCents):
 
         async def collect(order: cls if is_declared else Any) -> None:
             calls.append((type(order).__name__, order.items, order.derived))
@@ -377,6 +388,7 @@ async def test_a_derived_field_agrees_with_the_merged_list(program, is_declared)
         ("OrderModel", [1, 2], 3),
         ("SummedCents", [100], 100),
         ("SummedCents", [200], 200),
+        ("UntypedOrder", [1, 2], 3),
     ]
 
 

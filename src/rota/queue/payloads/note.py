@@ -41,7 +41,7 @@ class Note(Struct, omit_defaults=True):
         attributes: Those beside the fields that another validation would change, each with its JSON value and its note,
             or with None if it is not stored.
         lacks_hooks: Whether the class had no `__post_init__` or the like, which `rules` does not show.
-        is_merged: Whether a merge has combined several records, so that its hooks must derive their fields anew.
+        is_merged: Whether several enqueues have been merged into it, so that its hooks derive their fields anew.
 
     Attributes of a whole value:
         checksum: That of the value, if it may be restored although its validation fails. A record with `attributes`
@@ -216,7 +216,7 @@ def _appended(old: Note, new: Note, starts: Any) -> Note:
         changed=new.changed | dict.fromkeys(converted, ANY_VALUE),
         # The items keep their notes, but no sender has validated the merged list itself.
         rules={name: rule for name, rule in new.rules.items() if name not in extended - set(converted)},
-        is_merged=bool(new.rules),
+        is_merged=True,
         checksum=None if old.checksum is None and new.checksum is None else ANY_VALUE,
         valid_as=None,
         is_required=old.is_required or new.is_required,

@@ -173,7 +173,9 @@ class _Reader:
             raise Unfit("Expected `str`, got `bytes`")
         if cls is not None and type(got) is not cls:
             return self._of_kind(cls, note, stored, got, plan, keep=keep)
-        if type(stored) in ATOMS and type(got) is type(stored) and got == stored:
+        # A hook may have copied the JSON form of another part into a field that was sent with its own type.
+        keeps_type = keep and note.type in STANDARD_TYPES
+        if type(stored) in ATOMS and type(got) is type(stored) and got == stored and not keeps_type:
             return got
         if type(got) in STANDARD and not keep:
             return in_zone(got, note.zone)

@@ -83,8 +83,7 @@ class RecordReader:
             if field.is_required and name not in values:
                 raise does_not_fit(f"A {self._cls.__name__} lacks the field `{name}`")
         self._check_attributes(set())
-        kept = self._changed() if self._note.is_merged else values.keys()
-        return self._completed(self._without_validation(values), {name: values[name] for name in values.keys() & kept})
+        return self._completed(self._without_validation(values), values)
 
     def _changed(self) -> set[str]:
         """Returns the fields that the class has converted before, unless they have been edited since."""
@@ -254,8 +253,8 @@ class RecordReader:
 
     def _completed(self, record: Any, values: dict[str, Any]) -> Any:
         """Assigns these fields again, which a hook may have converted, and what the note stores beside them."""
-        for name, value in values.items():
-            records.assign(record, name, value)
+        for name in values.keys() & self._changed() if self._note.is_merged else values:
+            records.assign(record, name, values[name])
         for name, noted in self._note.attributes.items():
             if noted is not None:
                 stored, part = noted

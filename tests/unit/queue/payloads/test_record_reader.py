@@ -1,6 +1,7 @@
 """Today's class reads a stored record, and its code does not convert a field a second time."""
 
 from dataclasses import dataclass
+from datetime import date
 from decimal import Decimal
 from typing import Any
 
@@ -75,3 +76,17 @@ def test_an_undeclared_record_gets_the_defaults_of_fields_that_are_not_stored():
 def test_an_undeclared_record_is_refused_without_a_required_field():
     with pytest.raises(rota.PayloadError, match="A Line lacks the field `price`"):
         read(Line(Decimal(1)), Any, '{"unit":"box"}')
+
+
+@dataclass
+class Events:
+    events: list[dict[str, Any]]
+    latest: date | None = None
+
+    def __post_init__(self):
+        self.latest = max(event["on"] for event in self.events)
+
+
+def test_a_field_that_a_hook_takes_from_an_untyped_part_keeps_its_type():
+    sent = Events([{"on": date(2030, 1, 9)}, {"on": date(2030, 1, 2)}])
+    assert read(sent, Events) == sent
