@@ -102,8 +102,11 @@ async def test_demand_reaches_all_exec_servers_including_those_added_later(name:
         ]
         balancer = stack.enter_context(Balancer(name, tmp_path, [f"127.0.0.1:{port}" for port in ports]))
         client = await stack.enter_async_context(client_at(Address("127.0.0.1", balancer.port)))
+        # This comes before the first call, which counts as a backlog if it waits for one tick.
+        await until(client.instances)
+        await asyncio.sleep(2 * pool.GROW_EVERY_S)
+        assert len(client.instances()) == 1, "without a backlog nothing grows"
         assert (await run_buffered(client, Call("cat", stdin=b"through"))).output == b"through"
-        assert [clients(pod) for pod in pods] in ([1, 0], [0, 1]), "without a backlog nothing grows"
         calls = [asyncio.create_task(run_buffered(client, Call("hang", wait_s=600))) for _ in range(4)]
         stack.push_async_callback(cancel_all, calls)
         await until(lambda: [running(pod) for pod in pods] == [1, 1])
