@@ -19,6 +19,7 @@ PROGRAM = """
     async def gate(name):
         Path(f"at {name}").touch()
         while not Path(name).exists():
+            rota.current().progress()  # Otherwise the job stalls if the test takes as long as its lease.
             await asyncio.sleep(0.02)
 
     task = app.task(max_tries=1, lease_s=3)
