@@ -2,8 +2,8 @@
 
 A pass runs at a fixed interval or by a cron expression. Each due time follows from the previous due time, so a late run
 does not shift the schedule, and missed runs collapse into one. Intervals measure elapsed time and are not affected by
-daylight saving time. Cron expressions follow the local time of their zone, and are evaluated by cronsim, which handles
-clock changes like Debian's cron. All stored times are UTC.
+daylight saving time. Cron expressions follow the local time of their zone, as `cron_times` describes. All stored
+times are UTC.
 """
 
 import contextlib
@@ -13,12 +13,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 lazy from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-lazy from cronsim import CronSim, CronSimError
+lazy from cronsim import CronSimError
 
 from rota.errors import SettingsError
 from rota.formats.durations import to_seconds
 from rota.model.ids import JobId
 from rota.queue.arguments.validation import is_number
+from rota.queue.cron_times import first_after
 from rota.queue.declarations.cron import normalize
 from rota.queue.pass_run import PassRun as PassRun  # noqa: PLC0414 - pickles may name this module
 
@@ -358,10 +359,7 @@ def _interval(schedule: Every) -> timedelta:
 
 
 def _after(schedule: Cron, when: datetime) -> datetime:
-    # In the hour that repeats when clocks go back, cronsim starts from its first occurrence. Skip past times.
-    return next(due for due in CronSim(schedule.line, when.astimezone(_zone(schedule.tz))) if due > when).astimezone(
-        UTC
-    )
+    return first_after(schedule.line, _zone(schedule.tz), when)
 
 
 def _zone(name: str) -> ZoneInfo:
