@@ -302,7 +302,7 @@ async def empty(database: Database) -> None:
         "pauses", "tries", "job_logs", "retention", "job_errors", "error_counts", "failure_handlers",
         "error_totals", "steps", "step_generations", "dependencies", "dependency_changes", "messages", "mailboxes",
         "streams", "stream_items", "lease_generations", "key_holds", "standby_enqueues", "crowded_jobs",
-        "last_recipients", "rejected_values",
+        "last_recipients", "rejected_values", "cancelled_parents",
     )  # fmt: skip
     async with database.acquire() as conn:
         await conn.execute(";".join(f"DELETE FROM rota.{table}" for table in tables))  # One round trip.

@@ -111,6 +111,7 @@ async def test_the_children_of_a_compensation_are_cancelled_only_by_force(queue)
     refund = (await write(queue, Spawn(lease, "refund", 2, NewJob("child")))).child_id
     assert await queue.cancel(job_id, children=True) == {job_id: State.LEASED}
     assert (await queue.cancel(job_id, children=True, force=True))[refund] is State.CANCELLED
+    assert await queue.states([await queue.add(parent_id=job_id)]) == [State.CANCELLED]
 
 
 async def test_only_new_and_waiting_steps_are_recorded_as_cancelled(queue):

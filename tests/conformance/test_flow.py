@@ -219,6 +219,28 @@ async def test_descendants_are_cancelled_through_jobs_that_have_ended(queue: Que
     assert (await queue.row(running)).cancel_asked_at == queue.now
 
 
+async def test_a_child_that_comes_after_the_cancellation_never_runs(queue: Queue) -> None:
+    parent = await queue.add()
+    done = await queue.add("other", parent_id=parent)
+    await queue.finish_one(await queue.claim_one(done, kind="other"))
+    await queue.claim_one(parent)
+    await queue.cancel(parent, children=True, reason="Withdrawn")
+    late = await queue.add(parent_id=parent)
+    family = [late, await queue.add(parent_id=late), await queue.add(parent_id=done)]
+    assert await queue.states(family) == [State.CANCELLED] * 3
+    assert (await queue.row(late)).last_error == "Withdrawn"
+
+
+async def test_children_run_after_a_plain_cancellation_or_a_retry(queue: Queue) -> None:
+    parent = await queue.add()
+    await queue.cancel(parent)
+    first = await queue.add(parent_id=parent)
+    assert await queue.cancel(parent, children=True) == {first: State.CANCELLED}
+    await queue.retry(first)
+    await queue.retry(parent)
+    assert await queue.states([first, await queue.add(parent_id=parent)]) == [State.QUEUED] * 2
+
+
 # Cancelled jobs that may still be running
 
 

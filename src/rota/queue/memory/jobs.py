@@ -40,6 +40,7 @@ class MemoryJobs:
         self._batches = batches
         self._leases = leases
         self._history = history
+        enqueuer.on_added = self._cancel_late_child
 
     # Changing open jobs
 
@@ -63,6 +64,9 @@ class MemoryJobs:
         wanted = set(ids)
         if children:
             wanted = self._with_descendants(wanted, force=force)
+            for job_id in wanted:
+                if self._rows.find(job_id) is not None:
+                    self._rows.cancelled_parents.setdefault(job_id, reason)
         for job_id in sorted(wanted):
             row = self._rows.open.get(job_id)
             if row is None:
@@ -90,6 +94,17 @@ class MemoryJobs:
             if found <= family:
                 return family
             family |= found
+
+    def _cancel_late_child(self, job_id: JobId, at: datetime) -> None:
+        """Cancels a new job whose parent was cancelled with its children, like the trigger of this name."""
+        row = self._rows.open.get(job_id)
+        if row is None or row.parent_id is None or row.parent_id not in self._rows.cancelled_parents:
+            return
+        parent = self._rows.open.get(row.parent_id)
+        if parent is not None and parent.compensation_asked_at is not None and parent.cancel_asked_at is None:
+            return
+        reason = self._rows.cancelled_parents[job_id] = self._rows.cancelled_parents[row.parent_id]
+        self._batches.end_job(row, State.CANCELLED, at, last_error=reason)
 
     def _ask_to_compensate(self, row: JobRow, reason: str, at: datetime) -> None:
         if row.compensation_asked_at is not None:

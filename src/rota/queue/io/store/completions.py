@@ -10,6 +10,7 @@ import json
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from datetime import datetime
+from itertools import batched
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -62,6 +63,8 @@ REQUEUE_OUTCOMES: Final = (Outcome.RETRY, Outcome.AGAIN)
 
 SUCCESSFUL: Final = (Outcome.DONE, Outcome.AGAIN)
 
+PARENTS_MAX: Final = 10_000
+"""The most jobs that one statement records as cancelled with their children, which keeps its locks short."""
 KEYED_WAIT_MS: Final = 200
 """The lock timeout of a write that is made separately because it may wait for a key in another open transaction.
 
@@ -439,7 +442,7 @@ class Completions(Enqueueing, Fleet):
 
         Args:
             ids: The jobs to cancel.
-            children: Whether to cancel their descendants too.
+            children: Whether to cancel their descendants too, including those that are added later.
             reason: Stored with the jobs.
             force: Whether jobs that compensate are cancelled like any other.
             now: For tests.
@@ -459,16 +462,23 @@ class Completions(Enqueueing, Fleet):
     async def _cancel_with_descendants(
         self, targets: set[JobId], *, reason: str, force: bool, now: datetime | None
     ) -> dict[JobId, State]:
-        states = await self._cancel(targets, reason=reason, force=force, now=now)
-        while True:
-            # Repeat until no new descendant appears: a job that has just finished may have enqueued more.
-            found = {
-                JobId(row["id"]) for row in await self._sql.fetch("descendants.sql", sorted(targets), force)
-            } - states.keys()
-            if not found:
-                return states
-            targets |= found
-            states |= await self._cancel(found, reason=reason, force=force, now=now)
+        """Repeats until no new descendant appears. schema/cancellations.sql deals with those that come later."""
+        states: dict[JobId, State] = {}
+        recorded: set[JobId] = set()
+        parents, still_open = targets, targets
+        while parents or still_open:
+            chunks = [list(chunk) for chunk in batched(sorted(parents), PARENTS_MAX, strict=False)]
+            for chunk in chunks:
+                await self._sql.fetch("cancel_parents.sql", chunk, reason)
+            if still_open:
+                states |= await self._cancel(still_open, reason=reason, force=force, now=now)
+            for chunk in chunks:
+                await self._sql.fetch("lock_ended_parents.sql", chunk)
+            recorded |= parents
+            family = await self._sql.fetch("descendants.sql", sorted(targets), force)
+            parents = {JobId(row["id"]) for row in family} - recorded
+            still_open = {JobId(row["id"]) for row in family if row["is_open"]} - states.keys()
+        return states
 
     async def _cancel(
         self, ids: Iterable[JobId], *, reason: str, force: bool, now: datetime | None

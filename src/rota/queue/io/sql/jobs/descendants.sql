@@ -1,7 +1,7 @@
--- Finds the open descendants of these jobs, following parent links through ended jobs too.
+-- Finds the descendants of these jobs, whether they are open or have ended.
 -- The children that a job has added since it was asked to compensate are part of its compensation, and are left out.
 -- Parameters: $1 ids uuid[], $2 include those children boolean.
--- Rows: id of each open descendant.
+-- Rows: id and is_open of each descendant. The given jobs are included, as not open.
 -- Locks: none.
 -- Index: open_jobs_parent, ended_jobs_parent and open_jobs_pkey.
 WITH RECURSIVE family(id, open) AS (
@@ -16,4 +16,4 @@ WITH RECURSIVE family(id, open) AS (
     WHERE $2::boolean OR (child.created_at > (
         SELECT parent.compensation_asked_at FROM :"schema".open_jobs AS parent WHERE parent.id = family.id)) IS NOT TRUE
 )
-SELECT DISTINCT family.id FROM family WHERE family.open
+SELECT family.id, family.open AS is_open FROM family
