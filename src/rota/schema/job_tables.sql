@@ -196,6 +196,7 @@ CREATE INDEX open_jobs_limit_route ON :"schema".open_jobs
 --   parent_id, batch_id        The job that enqueued it, and its row in `batches`.
 --   awaited                    It has a dependent, so the trigger awaited_job_ended records its end.
 --   own_run_after              Its start time while it waits for other jobs. The trigger dependent_moved stores a new one.
+-- The triggers cancel_late_child and parents_follow deal with the children of a cancelled job: see cancellations.sql.
 CREATE INDEX open_jobs_parent ON :"schema".open_jobs (parent_id) WHERE parent_id IS NOT NULL;
 CREATE INDEX open_jobs_batch ON :"schema".open_jobs (batch_id) WHERE batch_id IS NOT NULL;
 

@@ -25,6 +25,7 @@ RELATED: Final = {
     "standby_enqueues": "r.job_id = {job}.id",
     "dependencies": "r.job_id = {job}.id",
     "rejected_values": "r.job_id = {job}.id",
+    "cancelled_parents": "r.job_id = {job}.id",
 }
 """The tables with rows of a job, in the order in which they are restored, and the condition that finds those rows."""
 

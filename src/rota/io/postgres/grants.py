@@ -51,6 +51,7 @@ _PRIVILEGES: Final = {
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
         "SELECT ON": f"jobs declared_kinds connected_runners session_callers {_SUMMARIES}",
+        "SELECT, INSERT ON": "cancelled_parents",
         "INSERT ON": "pending_successes",
         _CALL: f"apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since {_MONITORING}",
     },

@@ -1,6 +1,6 @@
 """Enqueueing in memory: the equivalent of the SQL function `rota.add_jobs`, with its validation and unique keys."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -25,6 +25,8 @@ class MemoryEnqueue:
         self._rows = rows
         self.duplicates = MemoryDuplicates(rows, dependencies)
         self.throttled: dict[str, tuple[JobId, datetime]] = {}
+        self.on_added: Callable[[JobId, datetime], None] = lambda _job_id, _at: None
+        """Called with each new job, except that of an `on_failure`."""
 
     def enqueue(self, job: NewJob, *, now: datetime | None = None) -> Enqueued:
         """Adds one job. Raises `EnqueueError` if the database would reject it."""
@@ -33,6 +35,13 @@ class MemoryEnqueue:
     def enqueue_many(self, jobs: Sequence[NewJob], *, now: datetime | None = None) -> list[Enqueued]:
         """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
         at = self._rows.time(now)
+        added = self._add_all(jobs, at)
+        for result in added:
+            if result.created:
+                self.on_added(result.id, at)
+        return added
+
+    def _add_all(self, jobs: Sequence[NewJob], at: datetime) -> list[Enqueued]:
         self.validate(jobs)
         ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
@@ -44,7 +53,7 @@ class MemoryEnqueue:
 
     def enqueue_on_failure(self, job: NewJob, failed: JobRow, at: datetime) -> None:
         """Adds the `on_failure` job of a job, whose tenant has the same origin."""
-        added = self.enqueue(structs.replace(job, _tenant_from=self._rows.tenant_from.get(failed.id)), now=at)
+        (added,) = self._add_all([structs.replace(job, _tenant_from=self._rows.tenant_from.get(failed.id))], at)
         run = self._rows.last_runs.get(failed.id, LastRun())
         self._rows.last_runs[failed.id] = LastRun(run.failed_step, (*run.undo_jobs, added.id))
 

@@ -44,6 +44,7 @@ class MemoryRows:
         crashes: The crash records of the open jobs.
         compensating: The jobs that compensate after a cancellation.
         compensation_requests: The cancellations of those that are open.
+        cancelled_parents: The jobs that were cancelled with their children, each with the reason.
         turns: The jobs that hold their order key.
         stand_ins: For each open job that has left its work to a duplicate, that duplicate.
         received_notes: As in the column of that name.
@@ -71,6 +72,7 @@ class MemoryRows:
         self.crashes: defaultdict[JobId, CrashRecord] = defaultdict(CrashRecord)
         self.compensating: set[JobId] = set()
         self.compensation_requests: dict[JobId, CompensationRequest] = {}
+        self.cancelled_parents: dict[JobId, str] = {}
         self.turns: set[JobId] = set()
         self.stand_ins: dict[JobId, JobId] = {}
         self.received_notes: dict[JobId, str] = {}
@@ -115,6 +117,8 @@ class MemoryRows:
             self.last_runs.pop(row.id, None)
         if row.key_stage is not None and row.key_stage == new.key_stage:
             new = self._keyed_job_changed(row, new)
+        if row.state in ENDED:
+            self.cancelled_parents.pop(row.id, None)
         self.open.pop(row.id, None)
         self.ended.pop(row.id, None)
         if new.state in ENDED:
