@@ -153,7 +153,6 @@ class SessionRequest:
         require_labels: See `SessionOptions`.
         prefer_labels: See `SessionOptions`.
         _waiting: Surrounds each wait for a runner, during which the calling job may lend its slot.
-        _job_left_s: Returns the rest of the calling job's timeout, if `deadline` is only an estimate of its end.
         _counts_backlog: Whether the queued jobs of the calling task count as demand for runners.
     """
 
@@ -190,7 +189,6 @@ class SessionRequest:
     _waiting: Callable[[RunnerWait], AbstractAsyncContextManager[object]] = field(
         default=nullcontext, compare=False, repr=False
     )
-    _job_left_s: Callable[[], float] | None = field(default=None, compare=False, repr=False)
     _counts_backlog: bool = field(default=False, compare=False, repr=False)
     _may_rerun: Callable[[], bool] = field(default=lambda: False, compare=False, repr=False)
 

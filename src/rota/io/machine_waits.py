@@ -1,164 +1,153 @@
-"""How the exec client and the runner client report that a call waits for a machine.
+"""Pauses the timeout of a job or a step while any of its calls waits for a machine.
 
-The reports go to the listeners in the caller's context variables: one for the job's timeout, and one for the step's.
-`rota.steps.io.machine_watch` decides from them when a timeout pauses. Without a timeout, there is no listener.
+The exec client and the runner client report their waits to the listeners in the caller's context variables: one for the
+job's timeout, and one for the step's. Without a timeout, there is no listener.
+
+A call's `wait_s` cannot end its wait while the event loop is blocked, so a pause lapses unless that loop renews it.
 """
 
 import asyncio
 import threading
+import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from dataclasses import dataclass
-from enum import Enum, auto
-from typing import Any, Final, Protocol
+from typing import Final
 
-FIRST_CHECK_S: Final = 0.01
-"""When a wait is first checked. A free exec server offers its slot sooner, so its calls need no check."""
-CHECK_S: Final = 0.2
-"""The longest time between two checks."""
+RENEW_S: Final = 0.5
+"""How often a wait renews its pauses."""
+LAPSE_S: Final = 10.0
+"""How long a pause lasts without a renewal. A busy event loop is not that late."""
 
 
-class Role(Enum):
-    """What a block of code means for the timeouts around it."""
+class Listener:
+    """Counts the waiting calls under one timeout. Thread-safe.
 
-    WAITS = auto()
-    """Its task or thread waits for a machine."""
-    HOLDS = auto()
-    """It has a machine, or does other work that must not pause a timeout."""
-    AWAITS_THREAD = auto()
-    """Its task or thread waits for a thread that is reported as `IS_THREAD`."""
-    IS_THREAD = auto()
-    """It runs in a thread on behalf of the job."""
+    Args:
+        hold: Receives True when the first call waits and at each renewal, and False when no call waits any more.
+    """
 
+    def __init__(self, hold: Callable[[bool], None]) -> None:
+        self._hold = hold
+        self._lock = threading.RLock()
+        self._waiting: set[object] = set()
+        self._renew_at = 0.0
+        self._is_closed = False
 
-@dataclass(frozen=True, slots=True, eq=False)
-class Block:
-    """A reported block of code. Its role applies while `applies` returns true."""
+    def report(self, call: object, *, waits: bool) -> None:
+        """Records whether a call waits. Reporting a wait again renews the pause."""
+        with self._lock:
+            if self._is_closed:
+                return
+            if waits:
+                self._waiting.add(call)
+                self._renew()
+            elif call in self._waiting:
+                self._waiting.remove(call)
+                if not self._waiting:
+                    self._renew_at = 0.0
+                    self._hold(False)
 
-    role: Role
-    applies: Callable[[], bool]
-    thread: int
-    task: asyncio.Task[Any] | None
+    def close(self) -> None:
+        """Ignores all further reports, which come from calls that have outlived their job or step."""
+        with self._lock:
+            self._is_closed = True
 
-
-class Listener(Protocol):
-    """Receives the reports, in any thread."""
-
-    def enter(self, block: Block) -> None:
-        """Records that a block has begun."""
-
-    def leave(self, block: Block) -> None:
-        """Records that it has ended."""
-
-    def check(self) -> None:
-        """Is called at intervals while a call waits."""
+    def _renew(self) -> None:
+        now = time.monotonic()
+        if now >= self._renew_at:
+            # Many calls share one renewal.
+            self._renew_at = now + RENEW_S / 2
+            self._hold(True)
 
 
 Listeners = tuple[Listener, ...]
 LISTENERS: Final[ContextVar[Listeners]] = ContextVar("rota_machine_listeners", default=())
-_UNREPORTED: Final = nullcontext()
 
 
-def _always() -> bool:
-    return True
+class Wait:
+    """A wait for a machine, which can begin and end several times. It belongs to one event loop."""
 
+    def __init__(self) -> None:
+        self._calls: dict[object, Listeners] = {}
+        self._is_waiting = False
+        self._excluded: Listeners = ()
+        self._renewal: asyncio.TimerHandle | None = None
 
-def waiting(only_while: Callable[[], bool] = _always) -> AbstractContextManager[None]:
-    """Marks a block in which the current asyncio task waits for a machine. Something must limit that wait."""
-    listeners = LISTENERS.get()
-    return _checked(listeners, only_while) if listeners else _UNREPORTED
+    def begin(self, *, excluded: Listeners = ()) -> None:
+        """Begins the wait.
 
+        Args:
+            excluded: The listeners of the call that the others are queued behind. Their timeouts must go on limiting
+                that call, so only its own waits pause them.
+        """
+        self._is_waiting, self._excluded = True, excluded
+        self._report_all()
 
-def holding(only_while: Callable[[], bool] = _always) -> AbstractContextManager[None]:
-    """Marks a block that has a machine. Its timeouts keep running, even if it also waits for another one."""
-    listeners = LISTENERS.get()
-    return reported(listeners, Role.HOLDS, only_while) if listeners else _UNREPORTED
+    def end(self) -> None:
+        """Ends the wait. Safe to repeat."""
+        if self._is_waiting:
+            self._is_waiting = False
+            self._report_all()
 
+    @contextmanager
+    def pausing(self) -> Iterator[None]:
+        """Marks a block whose timeouts pause during this wait."""
+        call, listeners = object(), LISTENERS.get()
+        if not listeners:
+            yield
+            return
+        self._calls[call] = listeners
+        try:
+            self._report(call, listeners)
+            self._schedule_renewal()
+            yield
+        finally:
+            del self._calls[call]
+            for listener in listeners:
+                listener.report(call, waits=False)
+            self._schedule_renewal()
 
-def awaiting_thread() -> AbstractContextManager[None]:
-    """Marks a block that only waits for a function from `for_thread`."""
-    listeners = LISTENERS.get()
-    return reported(listeners, Role.AWAITS_THREAD) if listeners else _UNREPORTED
+    def _report(self, call: object, listeners: Listeners) -> None:
+        for listener in listeners:
+            listener.report(call, waits=self._is_waiting and listener not in self._excluded)
 
+    def _report_all(self) -> None:
+        for call, listeners in list(self._calls.items()):
+            self._report(call, listeners)
+        self._schedule_renewal()
 
-def for_thread[T](function: Callable[[], T]) -> Callable[[], T]:
-    """Returns a function for another thread, whose work counts as the caller's."""
-    listeners = LISTENERS.get()
-    if not listeners:
-        return function
+    def _schedule_renewal(self) -> None:
+        is_needed = self._is_waiting and bool(self._calls)
+        if is_needed and self._renewal is None:
+            self._renewal = asyncio.get_running_loop().call_later(RENEW_S, self._renew)
+        elif not is_needed and self._renewal is not None:
+            self._renewal.cancel()
+            self._renewal = None
 
-    def call() -> T:
-        with reported(listeners, Role.IS_THREAD):
-            return function()
-
-    return call
+    def _renew(self) -> None:
+        self._renewal = None
+        self._report_all()
 
 
 @contextmanager
-def reported(listeners: Listeners, role: Role, applies: Callable[[], bool] = _always) -> Iterator[None]:
-    """Reports a block to these listeners."""
-    loop = asyncio._get_running_loop()
-    task = None if loop is None else asyncio.current_task(loop)
-    block = Block(role, applies, threading.get_ident(), task)
-    for listener in listeners:
-        listener.enter(block)
+def waiting() -> Iterator[Wait]:
+    """Marks a block that waits for a machine. Something must limit that wait."""
+    wait = Wait()
+    wait.begin()
+    with wait.pausing():
+        yield wait
+
+
+@contextmanager
+def listening(hold: Callable[[bool], None]) -> Iterator[None]:
+    """Adds a listener for the calls of a block, and of the tasks that it creates."""
+    listener = Listener(hold)
+    outer = LISTENERS.set((*LISTENERS.get(), listener))
     try:
         yield
     finally:
-        for listener in listeners:
-            listener.leave(block)
-
-
-def check_delays_s() -> Iterator[float]:
-    """Yields the delay before each check of one wait."""
-    delay_s = FIRST_CHECK_S
-    while True:
-        yield delay_s
-        delay_s = min(2 * delay_s, CHECK_S)
-
-
-@contextmanager
-def _checked(listeners: Listeners, applies: Callable[[], bool]) -> Iterator[None]:
-    loop, delays_s = asyncio.get_running_loop(), check_delays_s()
-    timer: asyncio.TimerHandle
-
-    def check() -> None:
-        nonlocal timer
-        timer = loop.call_later(next(delays_s), check)
-        for listener in listeners:
-            listener.check()
-
-    timer = loop.call_later(next(delays_s), check)
-    try:
-        with reported(listeners, Role.WAITS, applies):
-            yield
-    finally:
-        timer.cancel()
-
-
-class Relay:
-    """The listener of a call that the worker makes on behalf of a thread or a child process.
-
-    Args:
-        report: Receives whether the call waits for a machine, whenever that changes.
-    """
-
-    def __init__(self, report: Callable[[bool], None]) -> None:
-        self._report = report
-        self._is_waiting = False
-
-    def enter(self, block: Block) -> None:
-        """Does nothing: a wait is reported only if it lasts until its first check."""
-
-    def check(self) -> None:
-        """Reports that the call waits."""
-        if not self._is_waiting:
-            self._is_waiting = True
-            self._report(True)
-
-    def leave(self, block: Block) -> None:
-        """Reports the end of a wait."""
-        if self._is_waiting and block.role is Role.WAITS:
-            self._is_waiting = False
-            self._report(False)
+        listener.close()
+        # The garbage collector closes a stopped handler in another context.
+        with suppress(ValueError):
+            LISTENERS.reset(outer)

@@ -4,13 +4,14 @@ import asyncio
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import rota
 
 TIMEOUT_S = 2.0
 app = rota.App()
-ONLY_WAIT, ALSO_WORK = [], []
+SUCCEED, TIME_OUT = [], []
 
 
 def task(group, *, timeout_s=TIMEOUT_S, **options):
@@ -25,14 +26,19 @@ def note_start(ctx):
     Path(f"{ctx.job.kind}.started").touch()
 
 
-async def use(ctx):
+async def use(ctx, **options):
     """Waits for the machine that the test keeps busy."""
     note_start(ctx)
     if os.environ["MACHINE"] == "exec":
-        await ctx.run("busy")
+        await ctx.run("busy", **options)
     else:
-        async with ctx.session("video.compile") as session:
+        async with ctx.session("video.compile", **options) as session:
             await session.stat("nothing")
+
+
+async def give_up(ctx):
+    with suppress(rota.NoSlot, rota.NoRunner):
+        await use(ctx, wait_s=0.5)
 
 
 def use_sync(ctx):
@@ -56,13 +62,13 @@ def hang():
         rota.current().progress()
 
 
-@task(ONLY_WAIT, limit=1)
+@task(SUCCEED, limit=1)
 async def holds_a_connection(ctx):
     async with ctx.connection():
         await use(ctx)
 
 
-@task(ONLY_WAIT)
+@task(SUCCEED)
 async def gathers(ctx):
     turns = asyncio.Semaphore(2)
 
@@ -75,17 +81,17 @@ async def gathers(ctx):
     heartbeat.cancel()
 
 
-@task(ONLY_WAIT)
+@task(SUCCEED)
 async def races_a_signal(ctx):
     await ctx.first(work=limited(ctx, in_group, use(ctx), use(ctx)), stop=ctx.wait("stop"))
 
 
-@task(ONLY_WAIT, timeout_s=None)
+@task(SUCCEED, timeout_s=None)
 async def in_a_step(ctx):
     await limited(ctx, use, ctx)
 
 
-@task(ONLY_WAIT)
+@task(SUCCEED)
 async def through_the_app(ctx):
     note_start(ctx)
     if os.environ["MACHINE"] == "exec":
@@ -96,17 +102,32 @@ async def through_the_app(ctx):
             pass
 
 
-@task(ALSO_WORK)
-async def sleeps_too(ctx):
-    await asyncio.gather(use(ctx), asyncio.sleep(600))
+@task(SUCCEED)
+async def works_too(ctx):
+    call = asyncio.create_task(use(ctx))
+    while not call.done():
+        await asyncio.sleep(0.1)
+    await call
 
 
-@task(ALSO_WORK, timeout_s=None)
-async def step_hangs_too(ctx):
-    await limited(ctx, in_group, use(ctx), asyncio.Event().wait())
+@task(TIME_OUT, timeout_s=None)
+async def step_hangs_beside_a_wait(ctx):
+    await asyncio.gather(use(ctx), limited(ctx, asyncio.Event().wait))
 
 
-@task(ALSO_WORK)
+@task(TIME_OUT)
+async def hangs_after_a_step_has_left_its_call(ctx):
+    calls = []
+
+    async def leave():
+        calls.append(asyncio.create_task(give_up(ctx)))
+        await asyncio.sleep(0.1)
+
+    await limited(ctx, leave)
+    await asyncio.Event().wait()
+
+
+@task(TIME_OUT)
 async def own_timeout(ctx):
     async with asyncio.timeout(1):
         await use(ctx)
@@ -114,66 +135,67 @@ async def own_timeout(ctx):
 
 if os.environ["MACHINE"] == "exec":
 
-    @task(ONLY_WAIT)
+    @task(SUCCEED)
     def plain(ctx):
         use_sync(ctx)
 
-    @task(ONLY_WAIT)
+    @task(SUCCEED)
     def plain_with_a_pool(ctx):
         with ThreadPoolExecutor(3) as pool:
             list(pool.map(use_sync, [ctx, ctx]))
 
-    @task(ONLY_WAIT)
+    @task(SUCCEED)
     def plain_step(ctx):
         ctx.step_sync("limited", use_sync, ctx, timeout_s=TIMEOUT_S, max_tries=1)
 
-    @task(ONLY_WAIT, timeout_s=None)
+    @task(SUCCEED, timeout_s=None)
     def step_of_a_thread(ctx):
         ctx.step_sync("limited", use_sync, ctx, timeout_s=TIMEOUT_S, max_tries=1)
 
-    @task(ONLY_WAIT, isolation="process")
+    @task(SUCCEED, isolation="process")
     async def isolated(ctx):
         await asyncio.gather(use(ctx), limited(ctx, use_sync, ctx))
 
-    @task(ONLY_WAIT)
+    @task(SUCCEED)
     async def step_with_its_own_loop(ctx):
         await limited(ctx, lambda: asyncio.run(use(ctx)), read_only=True)
 
-    @task(ONLY_WAIT)
+    @task(SUCCEED)
     async def reports_its_position(ctx):
-        async def report(run):
-            while True:
-                await run.position()
-                await asyncio.sleep(0.1)
-
         note_start(ctx)
         async with ctx.exec("busy") as run:
-            reporter = asyncio.create_task(report(run))
-            await run.started()
-            reporter.cancel()
+            while await run.position() is not None:
+                await asyncio.sleep(0.1)
 
-    @task(ONLY_WAIT)
+    @task(SUCCEED, timeout_s=None)
+    async def step_awaits_an_earlier_call(ctx):
+        note_start(ctx)
+        async with ctx.exec("busy") as run:
+            await limited(ctx, run.started)
+
+    @task(SUCCEED)
     async def pipes(ctx):
         note_start(ctx)
         async with ctx.exec("busy") as first:
-            await first.started()
             await ctx.run("copy", input=first.stdout)
 
-    @task(ALSO_WORK)
-    async def command_runs_too(ctx):
-        async with ctx.exec("hang"):
+    @task(SUCCEED)
+    async def holds_another_slot(ctx):
+        async with ctx.exec("hang") as run:
+            await run.started()
             await use(ctx)
+            run.cancel()
 
-    @task(ALSO_WORK)
+    @task(SUCCEED)
+    def plain_through_the_app(ctx):
+        note_start(ctx)
+        asyncio.run(app.run("busy"))
+
+    @task(TIME_OUT)
     def plain_command_hangs(ctx):
         ctx.run_sync("hang")
 
-    @task(ALSO_WORK)
-    def plain_works_too(ctx):
-        with ThreadPoolExecutor(1) as pool:
-            pool.submit(use_sync, ctx)
-            hang()
-
-    @task(ALSO_WORK, isolation="process")
-    async def isolated_works_too(ctx):
-        await asyncio.gather(use(ctx), asyncio.to_thread(hang))
+    @task(TIME_OUT)
+    def plain_hangs_beside_a_wait(ctx):
+        ThreadPoolExecutor(1).submit(ctx.run_sync, "busy", wait_s=0.5)
+        hang()

@@ -1,13 +1,17 @@
-"""A timeout pauses while its job or step does nothing but wait for an exec server or a runner."""
+"""A timeout pauses while a call of its job or step waits for an exec server or a runner."""
 
+import asyncio
 import time
 from pathlib import Path
 
 import pytest
 
+import rota
 from tests.integration.programs import until
 from tests.integration.runners.local_apps import local_environ
 from tests.integration.sites import Site
+from tests.integration.worker.test_worker import made_bench, working
+from tests.workspace_rig import rig_in
 
 PROGRAM = Path(__file__).with_name("machine_waits_program.py")
 BUSY_S = 3.0
@@ -58,23 +62,43 @@ def exec_environ(site):
 
 
 @pytest.mark.parametrize("machine", ["exec", pytest.param("runner", marks=pytest.mark.ci)])
-def test_only_the_jobs_that_do_other_work_time_out(migrated_dsn, tmp_path, machine):
+def test_a_timeout_runs_only_while_none_of_its_calls_waits(migrated_dsn, tmp_path, machine):
     with Site(tmp_path / "site", migrated_dsn, {"MACHINE": machine, "ROTA_TIMEOUT_GRACE_S": "0.5"}) as site:
         site.write(HOLDERS, header=PROGRAM.read_text())
-        only_wait, also_work = (site.run(f"print(*{name})").split() for name in ("ONLY_WAIT", "ALSO_WORK"))
+        succeed, time_out = (site.run(f"print(*{name})").split() for name in ("SUCCEED", "TIME_OUT"))
         environ = exec_environ(site) if machine == "exec" else local_environ(site.folder, ROTA_LOCAL_SLOTS="1")
         site.worker("--alone", "--concurrency", "50", **environ)
         site.sql("SELECT rota.enqueue(%s)", f"hold_{machine}")
         until((site.folder / "held").exists, "the only slot is taken")
 
-        for kind in [*only_wait, *also_work, "hangs_after_its_wait"]:
+        for kind in [*succeed, *time_out, "hangs_after_its_wait"]:
             site.sql("SELECT rota.enqueue(%s, max_tries => 1)", kind)
-        until(lambda: all((site.folder / f"{kind}.started").exists() for kind in only_wait), "all tasks wait")
+        until(lambda: all((site.folder / f"{kind}.started").exists() for kind in succeed), "all tasks wait")
         time.sleep(BUSY_S)
-        site.wait_until(f"count(*) >= {len(also_work)} FROM rota.jobs WHERE state = 'failed'")
+        site.wait_until(f"count(*) >= {len(time_out)} FROM rota.jobs WHERE state = 'failed'")
         (site.folder / "free").touch()
 
         site.outcomes()
         errors = dict(site.sql("SELECT kind, last_error FROM rota.jobs WHERE state <> 'done'"))
-        assert errors.keys() == {*also_work, "hangs_after_its_wait"}, errors
+        assert errors.keys() == {*time_out, "hangs_after_its_wait"}, errors
         assert all("timeout" in error.lower() for error in errors.values()), errors
+
+
+async def test_a_session_can_outlast_a_paused_timeout_and_a_policy_function_cannot(migrated_dsn, tmp_path):
+    async with rig_in(tmp_path) as rig, made_bench(migrated_dsn) as bench:
+        app, engine = bench.app, rig.process().engine
+        app.use_sessions(engine)
+
+        @app.job(timeout_s=600, max_tries=1)
+        async def lifetime(ctx):
+            async with ctx.session("video.compile", timeout_s=3600) as session:
+                return session.channel.request.timeout_s
+
+        async def hang(tenant):
+            await asyncio.Event().wait()
+
+        async with working(app):
+            assert await app.result(await app.enqueue(lifetime), timeout_s=100) == 3600
+            engine.use_policy(lambda: hang)
+            with pytest.raises(rota.JobFailed, match="exceeded its timeout"):
+                await app.result(await app.enqueue(lifetime, timeout_s=0.2), timeout_s=100)

@@ -15,8 +15,6 @@ from rota.runners.records import OUTPUT_BYTES, OUTPUT_BYTES_OTHER, TARGETS, idem
 
 ARTEFACT_BYTES: Final = 256 * 1024**2
 """The default size limit for an output of an extract session. Only WAV files may use the job's whole limit."""
-LIFETIME_MARGIN_S: Final = 10.0
-"""A job must time out before its session expires, although its timeout is paused until it learns of its runner."""
 _WAV_TYPES: Final = frozenset({"audio/wav", "audio/x-wav", "audio/wave", "audio/vnd.wave"})
 
 
@@ -41,7 +39,7 @@ def remaining_s(request: SessionRequest, now: datetime) -> float:
     Raises:
         SessionError: The deadline has passed.
     """
-    if request.deadline is None or request._job_left_s is not None:
+    if request.deadline is None:
         return math.inf
     left_s = (request.deadline - now).total_seconds()
     if left_s <= 0:
@@ -53,10 +51,7 @@ def remaining_s(request: SessionRequest, now: datetime) -> float:
 
 def lifetime_s(request: SessionRequest, now: datetime) -> int:
     """Returns how long a session may last once a runner has it. Raises the error of `remaining_s`."""
-    left_s = remaining_s(request, now)
-    if request._job_left_s is not None:
-        left_s = max(0.0, request._job_left_s()) + LIFETIME_MARGIN_S
-    return math.ceil(min(request.timeout_s, left_s))
+    return math.ceil(min(request.timeout_s, remaining_s(request, now)))
 
 
 def output_bytes_max(request: SessionRequest) -> int:

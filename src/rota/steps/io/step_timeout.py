@@ -1,15 +1,13 @@
-"""The `timeout_s` of one try of a step. It excludes the time in which the try only waits for a machine."""
+"""The `timeout_s` of one try of a step. It excludes the time in which one of its calls waits for a machine."""
 
 import asyncio
 import threading
 import time
-from collections.abc import Awaitable, Iterator
-from contextlib import contextmanager, suppress
-from typing import Any, Final
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Final
 
-from rota.io.machine_waits import LISTENERS
-from rota.steps.io.machine_watch import MachineWatch, Root
-from rota.steps.io.services import StepServices
+from rota.io.machine_waits import LAPSE_S, listening
 
 PAUSED_DELAY_S_MIN: Final = 0.05
 """The shortest delay of the timer of a paused timeout."""
@@ -18,22 +16,17 @@ PAUSED_DELAY_S_MIN: Final = 0.05
 class StepTimeout:
     """Measures the pauses of a try, from its creation until `close`. Call both with the try's context variables."""
 
-    def __init__(self, services: StepServices) -> None:
-        self._services = services
-        self._task: asyncio.Task[Any] | None = None
-        self._work: Awaitable[Any] | None = None
+    def __init__(self) -> None:
         self._lock = threading.Lock()
         self._paused_at: float | None = None
         self._paused_s = 0.0
-        self._watch = MachineWatch(self._root, self._hold)
-        self._outer = LISTENERS.set((*LISTENERS.get(), self._watch))
+        self._lapses_at = 0.0
+        self._listening = ExitStack()
+        self._listening.enter_context(listening(self._hold))
 
     def close(self) -> None:
         """Ends the measurement."""
-        self._watch.close()
-        # The garbage collector closes a stopped handler in another context.
-        with suppress(ValueError):
-            LISTENERS.reset(self._outer)
+        self._listening.close()
 
     def take_extension_s(self) -> float:
         """Returns how long the timeout has been paused since the last call. A due timer waits that much more."""
@@ -43,14 +36,13 @@ class StepTimeout:
                 return paused_s
             now = time.monotonic()
             paused_s += now - self._paused_at
-            self._paused_at = now
+            self._paused_at = now if now < self._lapses_at else None
             return max(paused_s, PAUSED_DELAY_S_MIN)
 
     @contextmanager
-    def expiring(self, scope: asyncio.Timeout, work: Awaitable[Any], timeout_s: float) -> Iterator[None]:
-        """Lets `scope` expire once the current task has spent `timeout_s` on `work`."""
+    def expiring(self, scope: asyncio.Timeout, timeout_s: float) -> Iterator[None]:
+        """Lets `scope` expire once the current task has spent `timeout_s` in the block."""
         loop = asyncio.get_running_loop()
-        self._task, self._work = asyncio.current_task(), work
         timer: asyncio.TimerHandle
 
         def expire() -> None:
@@ -66,13 +58,10 @@ class StepTimeout:
         finally:
             timer.cancel()
 
-    def _root(self) -> Root:
-        is_handler = self._task is not None and self._task is self._services.handler_task()
-        return Root(self._task, self._work, self._services.handler_awaits() if is_handler else None)
-
     def _hold(self, paused: bool) -> None:
         with self._lock:
             now = time.monotonic()
             if self._paused_at is not None:
                 self._paused_s += now - self._paused_at
             self._paused_at = now if paused else None
+            self._lapses_at = now + LAPSE_S

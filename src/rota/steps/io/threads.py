@@ -16,7 +16,6 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakSet
 
-from rota.io import machine_waits
 from rota.io.logs.log import get_logger
 from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
@@ -213,7 +212,7 @@ class Abandonment:
 
     def start(self, start: Start, function: Callable[[], Any]) -> asyncio.Future[Any]:
         """Passes the function to the pool, and returns the pool's future."""
-        self._future = start(partial(self._call, machine_waits.for_thread(function)))
+        self._future = start(partial(self._call, function))
         return self._future
 
     def is_set(self) -> bool:

@@ -178,7 +178,7 @@ class Started(Struct, frozen=True, tag=True):
 
 
 class TimeoutPaused(Struct, frozen=True, tag=True):
-    """To the worker: whether the job's timeout is paused, because the handler only waits for an exec server."""
+    """To the worker: whether a call of the job waits for a machine. It is repeated to renew the timeout's pause."""
 
     paused: bool
 

@@ -68,8 +68,8 @@ class KindOptions(TypedDict, total=False):
     `JobFailure`. A cancelled job does not count as failed."""
     timeout_s: Duration | None
     """The time limit of one try, from a millisecond to a year. A try that runs longer is stopped and counts as failed.
-    A plain function with a timeout runs in a child process, because a thread cannot be stopped. The time in which a job
-    only waits for an exec server or a runner does not count. See docs/guide/timeouts-and-cancellation.md."""
+    A plain function with a timeout runs in a child process, because a thread cannot be stopped. The timeout pauses
+    while a call of the job waits for an exec server or a runner. See docs/guide/timeouts-and-cancellation.md."""
     at_most_once: bool
     """Never starts a job again once its function has started, even after a crash or a shutdown. The job fails instead.
     If you write out False, a job with `max_tries=1` runs again after a crash that another job may have caused. See

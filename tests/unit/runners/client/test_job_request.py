@@ -69,12 +69,6 @@ def test_the_default_size_limit_of_an_output(session, path, content_type, expect
     assert job_request.default_publish_bytes_max(session, path=path, content_type=content_type) == expected
 
 
-def test_the_timeout_of_a_job_limits_the_lifetime_and_not_the_wait():
-    session, later = request(deadline=NOW, _job_left_s=lambda: 9.5), NOW + timedelta(hours=1)
-    assert job_request.remaining_s(session, later) == float("inf")
-    assert job_request.lifetime_s(session, later) == 10 + job_request.LIFETIME_MARGIN_S
-
-
 def test_the_budget_is_the_time_until_the_deadline():
     session = request(deadline=NOW + timedelta(seconds=90))
     assert job_request.remaining_s(session, NOW) == 90

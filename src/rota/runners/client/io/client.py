@@ -16,7 +16,6 @@ from rota.interfaces.compute import PolicyFunction
 from rota.interfaces.sessions import Session, SessionRequest
 from rota.interfaces.suspension import is_suspension
 from rota.interfaces.workspaces import Workspace, WorkspaceRequest
-from rota.io import machine_waits
 from rota.io.logs.log import get_logger
 from rota.runners.client import job_request
 from rota.runners.client.boundary import prefix_of
@@ -85,11 +84,9 @@ class Engine:
         opening = Opening(request)
         session = None
         try:
-            with machine_waits.waiting():
-                session = await self._opener.open(opening)
+            session = await self._opener.open(opening)
             try:
-                with machine_waits.holding():
-                    yield session
+                yield session
                 await session.channel.op_queue.delivered()
             except BaseException as error:
                 session.channel.op_queue.close()
@@ -141,7 +138,7 @@ class Engine:
             if self._locks.is_closing(request.execution_id):
                 request.moved()
 
-        with machine_waits.waiting(), keepalive(keep_lease):
+        with keepalive(keep_lease):
             await self._locks.acquire(request.execution_id)
 
     async def _close(self, opening: Opening, session: RunnerSession, *, interrupted: bool = False) -> None:

@@ -19,7 +19,7 @@ class OpQueue:
     Args:
         closed_message: The text of the error for an op that comes too late.
         watch: Runs while any op waits for its turn.
-        lacks_runner: Returns whether the running op waits for a runner, as when it rebuilds a workspace.
+        runner_wait: The running op's wait for a runner, as when it rebuilds a workspace.
 
     Attributes:
         closed: Whether further turns are refused.
@@ -30,12 +30,12 @@ class OpQueue:
         closed_message: str,
         *,
         watch: Callable[[], Coroutine[Any, Any, None]] | None = None,
-        lacks_runner: Callable[[], bool] | None = None,
+        runner_wait: machine_waits.Wait | None = None,
     ) -> None:
         self.closed = False
         self._closed_message = closed_message
         self._watch = watch
-        self._lacks_runner = lacks_runner
+        self._runner_wait = runner_wait
         self._lock = asyncio.Lock()
         self._holder: asyncio.Task[Any] | None = None
         self._is_in_loop: Callable[[], bool] = bool
@@ -154,9 +154,9 @@ class OpQueue:
 
     def _behind_op(self) -> contextlib.AbstractContextManager[None]:
         """Marks a wait for the running op, which is a wait for a machine while that op lacks a runner."""
-        if self._lacks_runner is None:
+        if self._runner_wait is None:
             return contextlib.nullcontext()
-        return machine_waits.waiting(self._lacks_runner)
+        return self._runner_wait.pausing()
 
     def _release(self) -> None:
         self._holder, self._is_in_loop = None, bool

@@ -10,6 +10,7 @@ from collections import Counter, OrderedDict
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from itertools import pairwise
 from typing import Final
 from uuid import uuid4
@@ -17,7 +18,7 @@ from uuid import uuid4
 from rota.errors import NoRunner, SessionLost
 from rota.interfaces.compute import ComputePolicy
 from rota.interfaces.sessions import RunnerWait, SessionRequest
-from rota.io import timeouts
+from rota.io import machine_waits, timeouts
 from rota.io.logs.log import get_logger
 from rota.runners.client import job_request, targets
 from rota.runners.client.ended_jobs import explained
@@ -119,9 +120,9 @@ class Opener:
     async def _open_on(self, candidate: targets.Candidate, opening: Opening, *, has_fallback: bool) -> RunnerSession:
         request = opening.request = replace(opening.request, target=candidate.target)
         limit_s = self._wait_s if request.wait_s is None else request.wait_s
-        with keepalive(request.moved):
+        with machine_waits.waiting() as machine_wait, keepalive(request.moved):
             job = await self._leases.acquire(
-                request.execution_id, lambda waited: self._create(opening, waited), min(limit_s, _remaining_s(request))
+                request.execution_id, partial(self._create, opening, machine_wait), min(limit_s, _remaining_s(request))
             )
             opening.job_id = job.job_id
             wait_s = min(limit_s, candidate.wait_s_max or math.inf, _remaining_s(request))
@@ -142,11 +143,14 @@ class Opener:
             output_bytes_max=job_request.output_bytes_max(request),
         )
 
-    async def _create(self, opening: Opening, waited: bool) -> JobView:
+    async def _create(self, opening: Opening, machine_wait: machine_waits.Wait, waited: bool) -> JobView:
         request = opening.request
         if waited:
+            # Only the caller's timeouts limit the application's policy function.
+            machine_wait.end()
             # The job that this one waited for has been charged, and the plan may have ended.
             opening.policy = await self._selector.confirm(request, request.target)
+            machine_wait.begin()
         opening.request = replace(request, timeout_s=job_request.lifetime_s(request, datetime.now(UTC)))
         credits = None if opening.policy is None else opening.policy.credits_available
         body = job_request.body_of(opening.request, image=self._image, credits=credits) | self._leases.fields
@@ -188,7 +192,7 @@ class Opener:
         """Cancels the current job. Returns whether it has ended, so that the execution may have another."""
         if opening.job_id is None:
             return True
-        with keepalive(opening.request.moved):
+        with machine_waits.waiting(), keepalive(opening.request.moved):
             if await self._endings.cancel(opening.job_id) is None:
                 return False
         opening.job_id = None

@@ -68,13 +68,11 @@ class Selector:
         function = self.lookup()
         if function is None:
             return None
-        # Only the job's timeout limits the application's function.
-        with machine_waits.holding():
-            # A plain function probably queries a database, which must not block the other jobs of this event loop.
-            answer = (
-                function(tenant) if inspect.iscoroutinefunction(function) else await asyncio.to_thread(function, tenant)
-            )
-            policy: object = await answer if inspect.isawaitable(answer) else answer
+        # A plain function probably queries a database, which must not block the other jobs of this event loop.
+        answer = (
+            function(tenant) if inspect.iscoroutinefunction(function) else await asyncio.to_thread(function, tenant)
+        )
+        policy: object = await answer if inspect.isawaitable(answer) else answer
         if not isinstance(policy, ComputePolicy):
             raise SettingsError(
                 f"The function of app.compute_policy returned {type(policy).__name__} for the tenant {tenant!r}. "
@@ -93,7 +91,7 @@ class Selector:
 
     async def _is_online(self, request: SessionRequest) -> bool:
         try:
-            with keepalive(request.moved):
+            with machine_waits.waiting(), keepalive(request.moved):
                 async with timeouts.timeout(HINT_TIMEOUT_S):
                     listing = await self._client.runners(org=request.tenant, caps=request.job_type)
         except GatewayAway, GatewayRefused, TimeoutError, ValueError:

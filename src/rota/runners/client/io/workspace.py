@@ -107,7 +107,7 @@ class RunnerWorkspace:
         self._state = state
         self._journal = state.journal
         self._cleanup = Cleanup(objects)
-        self._op_queue = OpQueue("This workspace is closed. Open it again.", lacks_runner=lambda: sessions.is_waiting)
+        self._op_queue = OpQueue("This workspace is closed. Open it again.", runner_wait=sessions.runner_wait)
 
     @property
     def id(self) -> str:

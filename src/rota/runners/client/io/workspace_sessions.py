@@ -5,11 +5,13 @@ import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from rota.errors import SessionError, SessionLost
 from rota.interfaces.sessions import Session, SessionRequest
 from rota.interfaces.workspaces import Recovery
+from rota.io import machine_waits
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.model.failure_classes import FailureClass
@@ -42,7 +44,7 @@ class WorkspaceSessions:
 
     Attributes:
         channel: The current session, or the last one if a rebuild has failed.
-        is_waiting: Whether the workspace waits for a runner.
+        runner_wait: The workspace's wait for a runner, which the calls behind the running op share.
         recoveries: The rebuilds so far.
     """
 
@@ -55,7 +57,7 @@ class WorkspaceSessions:
         self._block: AbstractAsyncContextManager[Session] | None = None
         self._ends_at: float | None = None
         self._loss: SessionLost | None = None
-        self.is_waiting = False
+        self.runner_wait = machine_waits.Wait()
         self.recoveries: list[Recovery] = []
 
     async def open(self) -> int:
@@ -92,17 +94,18 @@ class WorkspaceSessions:
         # A repeated idempotency key would return a job that has ended, even one that an earlier process created.
         purpose = f"{self._request.purpose}-{secrets.token_hex(6)}"
         block = self._open_session(replace(self._request, purpose=purpose, timeout_s=timeout_s))
-        self.is_waiting = True
-        try:
+        with machine_waits.listening(partial(self._share_wait, machine_waits.LISTENERS.get())):
             session = await block.__aenter__()
-        finally:
-            self.is_waiting = False
         assert isinstance(session, RunnerSession), "workspaces are opened by the engine"
         self._block, self.channel = block, session.channel
         if self._ends_at is None:
-            # The job's timeout pauses during a rebuild's wait, so it limits each session instead.
-            limited = self._request if self._request._job_left_s else session.channel.request
-            self._ends_at = lease_clock() + limited.timeout_s
+            self._ends_at = lease_clock() + session.channel.request.timeout_s
+
+    def _share_wait(self, own: machine_waits.Listeners, waits: bool) -> None:
+        if waits:
+            self.runner_wait.begin(excluded=own)
+        else:
+            self.runner_wait.end()
 
     async def release(self, error: BaseException | None) -> None:
         """Closes the session, or cancels it if there is an error. Safe to repeat."""

@@ -83,6 +83,8 @@ class ExecRun:
         """Whether the health record shows that the command was still running when it had to stop."""
         self.cancelled = False
         self.reading = False
+        self.slot_wait = machine_waits.Wait()
+        self.slot_wait.begin()
         self._stop = stop
         self._locate = locate
         self._has_slot = asyncio.Event()
@@ -118,7 +120,7 @@ class ExecRun:
         """Waits until the call has a slot."""
         while not self._has_slot.is_set():
             # The slot may be lost again before this task resumes.
-            with machine_waits.waiting():
+            with self.slot_wait.pausing():  # The caller may be another step than the one that made the call.
                 await self._has_slot.wait()
         if self._error is not None and not self._placed:
             self._error_raised = True
@@ -171,10 +173,6 @@ class ExecRun:
             return False
         return self._files is None or all(map(can_reread, self._files.requested_inputs))
 
-    def is_running(self) -> bool:
-        """Returns whether the call has a slot and has not ended."""
-        return self._placed and not self.has_ended
-
     def open_pipes(self, pipes: Pipes, host: str) -> Work:
         """Records that the call has a slot, and returns its JOB payload with the URLs of new pipes.
 
@@ -190,6 +188,7 @@ class ExecRun:
         self._sink = pipes.sink() if call.output else None
         inputs, outputs = ({}, {}) if self._files is None else self._files.open(pipes, host)
         self._placed = True
+        self.slot_wait.end()
         self._left_slot.clear()
         self._has_slot.set()
         stdin, stdout = (None if pipe is None else pipe.url(host) for pipe in (self._source, self._sink))
@@ -198,6 +197,7 @@ class ExecRun:
     def requeue(self) -> None:
         """Returns the call to the waiting state, because its offer had expired or it needs another server."""
         self.machine = ""
+        self.slot_wait.begin()
         self._has_slot.clear()
         self._left_slot.set()
         self._discard()
@@ -244,6 +244,7 @@ class ExecRun:
             await self._stdout.aclose()
 
     def _end(self) -> None:
+        self.slot_wait.end()
         self._ended.set()
         self._left_slot.set()
         self._has_slot.set()

@@ -20,7 +20,7 @@ from uuid import uuid4
 
 from rota.errors import ExecError, ExecLost, ExecRefused, ExecStopped, NoSlot, ProtocolError
 from rota.interfaces.commands import REPORTED_CALLS_MAX, Call, ExecCapacity, KindShare, QueuedCall, QueuePosition
-from rota.io import machine_waits, timeouts
+from rota.io import timeouts
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
 from rota.model.metrics import ExecStats
@@ -182,22 +182,11 @@ class SlotClient:
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
         self._runs[run.job_id] = run
         try:
-            with machine_waits.waiting():
-                preference = await self._health.preference(call, self._demand.offering)
-            run.trial = preference.trial
-            run.may_avoid = bool(preference.failed_on) or any(call.service == name for name, _ in self._health.failing)
-            if run.may_avoid:
-                with machine_waits.waiting():
-                    await self._search(want, preference)
-            if not run.has_ended:  # The client may have stopped meanwhile.
-                now = lease_clock()
-                self._apply(events.SlotRequested(want, now + wait_s, preference))
-                self._tick_by(now + min(wait_s, pool.TICK_S))
-            if run.may_avoid:
-                self._notify_watchers()
-            with machine_waits.holding(run.is_running), self._health.watching(call, lambda: self._interrupted(run)):
-                yield run
-                await run.finish()
+            with run.slot_wait.pausing():
+                await self._request_slot(run, want, wait_s)
+                with self._health.watching(call, lambda: self._interrupted(run)):
+                    yield run
+                    await run.finish()
         except asyncio.CancelledError:
             self._interrupted(run)
             raise
@@ -211,6 +200,20 @@ class SlotClient:
                     await self._health.record(call, verdict.machine, verdict.error, refused=verdict.refused)
                     if verdict.error is not None:
                         call.moved()  # Each write can take seconds, which must not add up to a stall.
+
+    async def _request_slot(self, run: ExecRun, want: Want, wait_s: float) -> None:
+        call = run.call
+        preference = await self._health.preference(call, self._demand.offering)
+        run.trial = preference.trial
+        run.may_avoid = bool(preference.failed_on) or any(call.service == name for name, _ in self._health.failing)
+        if run.may_avoid:
+            await self._search(want, preference)
+        if not run.has_ended:  # The client may have stopped meanwhile.
+            now = lease_clock()
+            self._apply(events.SlotRequested(want, now + wait_s, preference))
+            self._tick_by(now + min(wait_s, pool.TICK_S))
+        if run.may_avoid:
+            self._notify_watchers()
 
     def _interrupted(self, run: ExecRun) -> None:
         """Records once where a command was still running. It may be called from any thread."""

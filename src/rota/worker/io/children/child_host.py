@@ -30,7 +30,6 @@ from rota.queue.job import ClaimedJob
 from rota.queue.progress import step_of
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
-from rota.steps.io.machine_watch import MachineWatch
 from rota.worker.children.child_calls import ExecReply, request_message, result_from_reply
 from rota.worker.children.child_messages import (
     Closing,
@@ -90,7 +89,6 @@ class ChildHost(Host):
         self._holder: Holder | None = None
         self._job_id: JobId | None = None
         self._listeners: machine_waits.Listeners = ()
-        self._is_paused = False
         self.reset()
 
     @property
@@ -249,42 +247,38 @@ class ChildHost(Host):
 
     async def run_async(self, call: Call) -> Completed:
         """Like `run_call`, but waits in a thread."""
-        with machine_waits.awaiting_thread():
-            return await asyncio.to_thread(self.run_call, call)
+        return await asyncio.to_thread(self.run_call, call)
 
     def run_call(self, call: Call) -> Completed:
         """Asks the worker to run a command, and waits for the reply."""
         # A thread of the handler's own pool lacks the job's context variables.
         listeners = machine_waits.LISTENERS.get() or self._listeners
         try:
-            reply = self._channel.call(lambda number: request_message(number, call, is_timed=bool(listeners)))
+            reply = self._channel.call(
+                partial(request_message, call=call, is_timed=bool(listeners)), listeners=listeners
+            )
         except (TypeError, ValueError, OverflowError) as error:
             raise ExecRefused(f"{call.service!r} was not run: its arguments cannot be sent ({error}).") from None
         try:
-            if not listeners:
-                return result_from_reply(*self.wait_for(reply, job=call.name))
-            is_waiting = partial(self._channel.is_waiting, reply)
-            return result_from_reply(*self.wait_for_call(reply, is_waiting, listeners, job=call.name))
+            return result_from_reply(*self.wait_for(reply, job=call.name))
         finally:
             if not reply.done():
                 self._channel.abandon(reply, is_overdue=call._is_overdue())
 
     @contextmanager
-    def watching_machines(self, variables: Variables) -> Iterator[MachineWatch]:
+    def watching_machines(self, variables: Variables) -> Iterator[machine_waits.Listener]:
         """Also covers the calls of threads that lack `variables`."""
-        with super().watching_machines(variables) as watch:
-            self._listeners, self._is_paused = (watch,), False
+        with super().watching_machines(variables) as listener:
+            self._listeners = (listener,)
             try:
-                yield watch
+                yield listener
             finally:
                 self._listeners = ()
 
     def hold_for_machine(self, paused: bool) -> None:
         """Also tells the worker, which would kill this process."""
         super().hold_for_machine(paused)
-        if paused != self._is_paused:
-            self._is_paused = paused
-            self.send(TimeoutPaused(paused))
+        self.send(TimeoutPaused(paused))
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
         """Sends a `ctx.log` record to the worker."""

@@ -8,7 +8,7 @@ import asyncio
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import Context as Variables
 from typing import Any, Final
@@ -35,7 +35,6 @@ from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.steps.io.first import IN_RACE
-from rota.steps.io.machine_watch import MachineWatch, Root
 from rota.steps.io.run import StepRun
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import step_should_stop
@@ -175,39 +174,20 @@ class Host(ABC):
                     return future.result()
             self.check_may_wait(job)
 
-    def wait_for_call[T](
-        self, future: Future[T], is_waiting: Callable[[], bool], listeners: machine_waits.Listeners, *, job: str | None
-    ) -> T:
-        """Like `wait_for`, for an exec call. `is_waiting` returns whether that call waits for a slot."""
-        delays_s = machine_waits.check_delays_s()
-        with machine_waits.reported(listeners, machine_waits.Role.WAITS, is_waiting):
-            while not wait([future], next(delays_s)).done:
-                for listener in listeners:
-                    listener.check()
-                self.check_may_wait(job)
-        return future.result()
-
     @contextmanager
-    def watching_machines(self, variables: Variables) -> Iterator[MachineWatch]:
-        """Pauses the try's timeout whenever the handler, which runs with `variables`, only waits for a machine."""
-        watch = MachineWatch(self._root, self.hold_for_machine)
-        variables.run(machine_waits.LISTENERS.set, (watch,))
+    def watching_machines(self, variables: Variables) -> Iterator[machine_waits.Listener]:
+        """Pauses the try's timeout while a call of the handler, which runs with `variables`, waits for a machine."""
+        listener = machine_waits.Listener(self.hold_for_machine)
+        variables.run(machine_waits.LISTENERS.set, (listener,))
         try:
-            yield watch
+            yield listener
         finally:
-            watch.close()
+            listener.close()
 
     def hold_for_machine(self, paused: bool) -> None:
-        """Pauses the try's timeout because of a wait for a machine, or ends that pause."""
+        """Pauses the try's timeout because of a wait for a machine, or renews or ends that pause."""
         if self.timeout is not None:
             self.timeout.hold(Pause.MACHINE, paused)
-
-    def _root(self) -> Root:
-        parked = () if self.steps is None else list(self.steps.branches.scheduler.parked.values())
-        if not self.handler.is_async:
-            return Root(thread=self.thread, parked=parked)
-        awaits = None if self.timeout is None else self.timeout.awaited
-        return Root(self.task, self.coroutine, awaits, parked=parked)
 
     def check_may_wait(self, job: JobId | str | None) -> None:
         """Raises `LeaseLost` if the job or the caller's step must stop."""

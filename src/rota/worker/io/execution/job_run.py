@@ -367,22 +367,13 @@ class JobRun(Host):
         """Runs a command on the worker's event loop, and blocks the handler's thread until it has ended."""
         if not self.in_thread:
             raise SettingsError(ONLY_IN_A_THREAD)
-        listeners, is_waiting = machine_waits.LISTENERS.get(), False
-
-        def report(waits: bool) -> None:
-            nonlocal is_waiting
-            is_waiting = waits
-
-        future = asyncio.run_coroutine_threadsafe(self._run_whole(call, report if listeners else None), self._loop)
+        future = asyncio.run_coroutine_threadsafe(self._run_whole(call), self._loop)
         try:
-            if listeners:
-                return self.wait_for_call(future, lambda: is_waiting, listeners, job=call.name)
             return self.wait_for(future, job=self.job.id)
         finally:
             future.cancel()
 
-    async def _run_whole(self, call: Call, report_wait: Callable[[bool], None] | None) -> Completed:
-        machine_waits.LISTENERS.set(() if report_wait is None else (machine_waits.Relay(report_wait),))
+    async def _run_whole(self, call: Call) -> Completed:
         # Get the client inside the event loop, because each loop has its own.
         return await run_buffered(self.commands(), call)
 
@@ -429,7 +420,8 @@ class JobRun(Host):
             self._reply(child, ExecReply(request.number, waits=waits))
 
         try:
-            answer = reply_message(request.number, await self._run_whole(call, report if request.is_timed else None))
+            with machine_waits.listening(report) if request.is_timed else contextlib.nullcontext():
+                answer = reply_message(request.number, await self._run_whole(call))
         except Exception as error:
             answer = error_message(request.number, error)
         self._reply(child, answer)

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from rota.errors import SessionError
+from rota.io.machine_waits import listening
 from rota.runners.client.io.execution_lock import ExecutionLocks
 
 
@@ -64,3 +65,18 @@ async def test_releasing_the_lock_after_the_last_waiter_is_cancelled_leaves_no_s
     with pytest.raises(asyncio.CancelledError):
         await only
     assert len(locks) == 0
+
+
+async def test_a_wait_does_not_pause_a_timeout_that_limits_the_holder() -> None:
+    locks, job, step = ExecutionLocks(), [False], [False]
+    with listening(job.append):
+        await locks.acquire("a")
+        with listening(step.append):
+            second = asyncio.create_task(locks.acquire("a"))
+            await asyncio.sleep(0)
+            assert (job[-1], step[-1]) == (False, True)
+            locks.mark_closing("a")
+            assert (job[-1], step[-1]) == (True, True)
+            locks.release("a")
+            await second
+            assert (job[-1], step[-1]) == (False, False)

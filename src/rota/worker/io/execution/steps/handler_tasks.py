@@ -9,9 +9,7 @@ from types import FrameType
 from typing import Any, Final
 from zlib import crc32
 
-from rota.io.machine_waits import LISTENERS
 from rota.io.patches import Undo
-from rota.steps.io.machine_watch import MachineWatch
 from rota.steps.io.step_try import CURRENT_STEP, watch_executors
 from rota.steps.io.task_activity import Origin, is_internal
 from rota.worker.io.execution.current import CURRENT
@@ -77,8 +75,6 @@ def _create_task(factory: Any, loop: asyncio.AbstractEventLoop, coroutine: Any, 
     task: asyncio.Task[Any]
     if context is None or CURRENT_STEP.get() is not None:
         task = factory(loop, coroutine, **options) if factory else asyncio.Task(coroutine, loop=loop, **options)
-        if context is not None and LISTENERS.get():
-            _show_to_watches(task, Origin(asyncio.current_task(loop), is_internal(_creator())))
         return task
     host, parent, creator = context._host, asyncio.current_task(loop), _creator()
     if not isinstance(tasks := host.tasks, _Tasks):
@@ -91,14 +87,7 @@ def _create_task(factory: Any, loop: asyncio.AbstractEventLoop, coroutine: Any, 
         task = _Task(coroutine, hash((*source, count)), loop=loop, **options)
     tasks[task] = Origin(parent, internal)
     task.add_done_callback(partial(_task_ended, host, tasks))
-    _show_to_watches(task, tasks[task])
     return task
-
-
-def _show_to_watches(task: asyncio.Task[Any], origin: Origin) -> None:
-    for listener in LISTENERS.get():
-        if isinstance(listener, MachineWatch):
-            listener.track(task, origin)
 
 
 def _creator() -> str:

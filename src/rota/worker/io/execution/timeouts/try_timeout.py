@@ -17,6 +17,7 @@ from typing import Any, Final
 from rota.errors import LeaseLost
 from rota.io.clock import lease_clock
 from rota.io.logs.records import traceback_of
+from rota.io.machine_waits import LAPSE_S
 from rota.io.native import alarm
 from rota.queue.outcomes import Fail, Retry
 from rota.worker.completions.time_limit import ABANDONED, NOT_INTERRUPTED, TimeLimit
@@ -37,7 +38,7 @@ class Pause(Enum):
     THREADS = auto()
     """It waits for the threads of its steps."""
     MACHINE = auto()
-    """It only waits for an exec server or a runner."""
+    """One of its calls waits for an exec server or a runner. This pause lapses unless it is repeated."""
 
 
 class TryTimeout:
@@ -64,6 +65,7 @@ class TryTimeout:
         self.awaited: asyncio.Future[Any] | None = None
         self._paused_at: float | None = None
         self._pauses: set[Pause] = set()
+        self._lapses_at = inf
         self._lock = threading.RLock()
         self._was_paused = False
         self._clock = clock
@@ -76,6 +78,8 @@ class TryTimeout:
     @property
     def left_s(self) -> float:
         """The seconds until the limit. It is infinite before `start`, and negative after the limit."""
+        if self._paused_at is not None and self._clock() >= self._lapses_at:
+            self.resume(Pause.MACHINE)
         if (paused_at := self._paused_at) is not None:
             # The timers ask again after this time.
             return max(ALARM_REPEAT_S, self._ends_at + self._cpu_wait_s() - paused_at)
@@ -100,6 +104,8 @@ class TryTimeout:
         with self._lock:
             if self.expired:
                 return
+            if reason is Pause.MACHINE:
+                self._lapses_at = self._clock() + LAPSE_S
             self._pauses.add(reason)
             if self._paused_at is None:
                 self._was_paused, self._paused_at = True, self._clock()

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from rota.io.machine_waits import LAPSE_S
 from rota.worker.completions.time_limit import TimeLimit
 from rota.worker.io.execution.timeouts.try_timeout import Pause, TryTimeout
 
@@ -39,8 +40,19 @@ def test_an_event_restarts_the_timeout_without_ending_another_pause(timeout, clo
     assert timeout.left_s == 6
     timeout.pause(Pause.IDLE)
     timeout.resume(Pause.IDLE, restart=True)
-    clock.now += 100
+    clock.now += LAPSE_S - 1
     assert timeout.left_s == 10
+
+
+def test_a_pause_for_a_machine_lapses_unless_it_is_renewed(timeout, clock):
+    for _ in range(5):
+        timeout.pause(Pause.MACHINE)
+        clock.now += LAPSE_S - 1
+        assert timeout.left_s == 6
+    clock.now += 1
+    assert timeout.left_s == 6
+    clock.now += 6
+    assert timeout.expired
 
 
 def test_a_timeout_that_has_passed_does_not_pause(timeout, clock):
