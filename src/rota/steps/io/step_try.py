@@ -16,7 +16,7 @@ from typing import Any, Final
 from msgspec import Struct, structs
 
 from rota.errors import RotaError, StepError
-from rota.io import machine_waits, patches, tracing
+from rota.io import patches, tracing
 from rota.io.without_loop import without_loop
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
@@ -210,7 +210,7 @@ class StepTry(Struct):
         if tracing.API in sys.modules and (tracer := tracing.tracer()):
             self.span = tracer.begin_step(services.job.kind, name, tries=self.current.tries)
         if self.call.timeout_s is not None:
-            self.timeout = StepTimeout(services)
+            self.timeout = StepTimeout()
         try:
             if self.call.conn is not None:
                 step = await self._with_connection(blocking=blocking)
@@ -275,7 +275,7 @@ class StepTry(Struct):
         try:
             async with asyncio.timeout(None) as timeout:
                 self.current._timer = timeout
-                with self.timeout.expiring(timeout, work, self.call.timeout_s):
+                with self.timeout.expiring(timeout, self.call.timeout_s):
                     value = await work
         except TimeoutError as error:
             if timeout.expired():
@@ -311,7 +311,7 @@ class StepTry(Struct):
         """Calls the function in a thread that keeps neither the run nor the process from ending."""
         ended = Future[_Ended]()
         ended.set_running_or_notify_cancel()
-        function = machine_waits.for_thread(self.services.with_cleanup(partial(self.call.function, *self.call.args)))
+        function = self.services.with_cleanup(partial(self.call.function, *self.call.args))
         threading.Thread(
             target=copy_context().run, args=(lambda: ended.set_result(_ended(function)),), name="rota-step", daemon=True
         ).start()
@@ -323,8 +323,7 @@ class StepTry(Struct):
         try:
             self.services.progressed()
             self.began = time.monotonic()
-            with machine_waits.awaiting_thread():
-                return await self._within_timeout(asyncio.wrap_future(self._start_own_thread()))
+            return await self._within_timeout(asyncio.wrap_future(self._start_own_thread()))
         finally:
             release()
 
@@ -333,9 +332,8 @@ class StepTry(Struct):
         ended = self._start_own_thread()
         try:
             left_s = self.call.timeout_s
-            with machine_waits.awaiting_thread():
-                while left_s > 0 and not wait([ended], left_s).done:
-                    left_s = self._take_extension_s()
+            while left_s > 0 and not wait([ended], left_s).done:
+                left_s = self._take_extension_s()
             if not ended.done():
                 if not self.call.read_only:
                     self._ask_to_stop(_TIMED_OUT)
@@ -389,12 +387,11 @@ class StepTry(Struct):
         future, ended = await self._start_thread(function)
         try:
             limit_s = left_s = self.call.timeout_s
-            with machine_waits.awaiting_thread():
-                while not (await asyncio.wait([future], timeout=left_s))[0] and left_s > 0:
-                    limit_s += self._take_extension_s()
-                    # Until it starts, other jobs are using all threads of the pool.
-                    ran_s = time.monotonic() - self.began if ended.running() else 0
-                    left_s = limit_s - ran_s
+            while not (await asyncio.wait([future], timeout=left_s))[0] and left_s > 0:
+                limit_s += self._take_extension_s()
+                # Until it starts, other jobs are using all threads of the pool.
+                ran_s = time.monotonic() - self.began if ended.running() else 0
+                left_s = limit_s - ran_s
             if is_late := not future.done():
                 self._ask_to_stop(_TIMED_OUT)
                 await self.branches.clock.wait_until(future.done, blocking=False)

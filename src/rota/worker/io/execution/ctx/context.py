@@ -3,7 +3,6 @@
 import threading
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager
-from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, Final, Unpack
 
@@ -389,7 +388,7 @@ class Context(StepCalls):
         """Runs a declared command on an exec server, and streams its output. For async tasks.
 
         The command's output and progress keep the job's lease alive, and so does the bounded wait for a slot. If the
-        job is stopped, so is the command. The timeout of the job or step pauses while it only waits for a slot. The
+        job is stopped, so is the command. The timeout of the job or step pauses while the call waits for a slot. The
         errors below are raised inside the `async with` block.
 
         Args:
@@ -463,7 +462,7 @@ class Context(StepCalls):
 
         The session belongs to this try, and ends when the try ends for any reason. A job has one open session at a
         time; a second one waits for the first to end. Waiting, ops (the steps of a session) and their progress keep the
-        job's lease alive. The timeout of the job or step pauses while it only waits for a runner. The errors below are
+        job's lease alive. The timeout of the job or step pauses while the call waits for a runner. The errors below are
         raised on entering the block.
 
         Args:
@@ -536,9 +535,6 @@ class Context(StepCalls):
         # All steps of a job share its workspace.
         step = None if host.steps is None or job_type == WORKSPACE_JOB_TYPE else host.steps.current
         defaults: dict[str, Any] = {"priority": job.priority, "work": "job" if step is None else step.key}
-        if (timeout := host.timeout) is not None and "deadline" not in options:
-            defaults["deadline"] = datetime.now(UTC) + timedelta(seconds=timeout.left_s)
-            defaults["_job_left_s"] = lambda: timeout.left_s
         if not hasattr(self, "_command_log"):  # Not in `__init__`, which runs for every job.
             self._command_log = CommandLog(host.store_log)
         defaults["step_name"] = lambda: host.steps.current.name if host.steps and host.steps.current else None

@@ -17,7 +17,7 @@ class StepOptions(TypedDict, total=False):
     """The backoff between its tries. It defaults to the task's `retry`."""
     timeout_s: Duration | None
     """Fails a try that takes longer, with a `TimeoutError`. A coroutine is cancelled. A plain function runs in a thread
-    and sees `should_stop`, and the try fails once it has returned. The time in which it only waits for an exec server
+    and sees `should_stop`, and the try fails once it has returned. The time in which a call waits for an exec server
     or a runner does not count."""
     conn: Any
     """A connection to Rota's database, of a type that `app.enqueue` accepts. The function runs in a transaction on it,
