@@ -114,7 +114,7 @@ async def test_the_plan_names_a_wait_whose_time_has_run_out(queue):
     assert (await plan(queue, lease.job_id)).notes == []
     queue.advance(60)
     assert "'approval'" in (await plan(queue, lease.job_id)).notes[0]
-    assert (await plan(queue, lease.job_id, from_step="approval")).notes == []
+    assert (await plan(queue, lease.job_id, from_step="approval")).notes == ["It repeats step 'prepare'."]
 
 
 @pytest.mark.parametrize(

@@ -22,14 +22,20 @@ DECLARE
     signals :"schema".steps[];
 BEGIN
     SELECT * INTO planned FROM jsonb_to_record(changes)
-        AS c(reopened text[], deleted text[], restored text[], joins text[], clears_from integer, keeps_signals boolean);
+        AS c(reopened text[], deleted text[], restored text[], joins text[], clears_from integer, keeps_signals boolean,
+             lost_waits text[]);
     IF planned.keeps_signals THEN
         -- The lock keeps a signal from arriving in a row that is about to be deleted.
         signals := ARRAY(SELECT s FROM :"schema".steps AS s
-                         WHERE s.job_id = of_job AND s.type = 'wait' AND s.number >= planned.clears_from FOR UPDATE);
+                         WHERE s.job_id = of_job AND s.type = 'wait'
+                           AND (s.number >= planned.clears_from OR s.name = ANY (planned.deleted))
+                           AND (s.name = ANY (planned.lost_waits)) IS NOT TRUE FOR UPDATE);
     END IF;
     UPDATE :"schema".steps AS s SET state = 'waiting', result = NULL, tries = 0, ended_at = NULL, due_at = due
     WHERE s.job_id = of_job AND s.name = ANY (planned.reopened);
+    -- The trigger receive_cleared returns the message of a receive without a turn.
+    UPDATE :"schema".steps AS s SET turn = NULL
+    WHERE s.job_id = of_job AND s.name = ANY (planned.deleted) AND s.message_number IS NOT NULL;
     DELETE FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = ANY (planned.deleted);
     UPDATE :"schema".steps AS s SET abandoned = false, turn = NULL
     WHERE s.job_id = of_job AND s.name = ANY (planned.restored);

@@ -68,6 +68,8 @@ async def test_the_api_names_the_signals_that_it_discards(site, jobs):
     assert f"/jobs/{kept}/retry?restart=true" in (await client.get(f"/jobs/{kept}")).text
     assert "Keep the signals" in (await client.get(f"/jobs/{kept}/retry?restart=true")).text
     assert "Keep the signals" not in (await client.get(f"/jobs/{kept}/retry?from_step=charge")).text
+    assert f"/jobs/{kept}/retry?from_step=charge" in (await client.get(f"/jobs/{kept}/steps")).text
+    assert "It repeats step" in (await client.get(f"/jobs/{kept}/retry", params={"from_step": f"paid {MARKUP}"})).text
     answer = await client.post(f"/api/jobs/{discarded}/retry", json={"restart": True})
     assert "It discards signal" in answer.json()["message"]
     await client.post(f"/api/jobs/{kept}/retry", json={"restart": True, "keep_signals": True})

@@ -17,7 +17,8 @@ from rota.errors import JobNotFound, StepError
 from rota.formats.hints import ROTA
 from rota.model.ids import JobId
 from rota.queue.history.retry_order import awaited_first
-from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued
+from rota.queue.history.retry_races import WITH_EFFECT, Races
+from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued, removed
 from rota.queue.job import ENDED, Retried, RetryOutcome, State
 from rota.queue.steps import CANCELLED, FAILED, NEVER, WAITING, Step, StepState, StepType
 
@@ -52,7 +53,7 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
 
     Attributes:
         steps: At least the first step that is unfinished, failed, abandoned or chosen, and all later ones. Also all
-            waits, and the step that was called last.
+            waits, the step that was called last, and those that have overlapped an abandoned or chosen step.
         failed_step: The step whose failure has ended the job.
         undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
         has_progress: Whether it has reported progress since its last `rota.Again`, if any.
@@ -182,7 +183,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     continues = job.state in ENDED and job.state is not State.DONE and not choice.restart
     steps = continued(job.steps, job.failed_step, job.joins) if continues else StepChanges()
     if clears_from is not None:
-        steps = structs.replace(cleared(steps, job.steps, clears_from), keeps_signals=choice.keep_signals)
+        steps = structs.replace(cleared(steps, job.steps, clears_from, job.joins), keeps_signals=choice.keep_signals)
 
     reopened = set(steps.reopened)
     failed = [step for step in job.steps if step.name in reopened and step.state is FAILED]
@@ -216,8 +217,8 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
 
     # Without a choice, the plan names the signals that a restart would discard.
-    first_cleared = 0 if outcome is RetryOutcome.NEEDS_CHOICE else clears_from
-    discarded_signals = [] if choice.keep_signals else _received_signals(job, first_cleared)
+    clearing = cleared(steps, job.steps, 0, job.joins) if outcome is RetryOutcome.NEEDS_CHOICE else steps
+    discarded_signals = [] if choice.keep_signals else _received_signals(job, clearing)
 
     plan = RetryPlan(
         id=job.id,
@@ -236,7 +237,8 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     if outcome in (RetryOutcome.LEASED, RetryOutcome.RUNNER, RetryOutcome.DONE, RetryOutcome.NO_SUCH_STEP):
         return plan
     step_notes = _step_notes(job, steps) if continues or choice.from_step is not None else ()
-    notes = [*step_notes, *_notes(job, plan)]
+    repeat_notes = () if choice.from_step is None else _repeat_notes(job, steps, choice.from_step)
+    notes = [*step_notes, *repeat_notes, *_notes(job, plan)]
     return structs.replace(plan, notes=notes)
 
 
@@ -253,11 +255,34 @@ def _clears_progress(job: RetryFacts, clears_from: int | None) -> bool:
     return job.progress_step is None or job.progress_step >= clears_from
 
 
-def _received_signals(job: RetryFacts, clears_from: int | None) -> list[str]:
-    if clears_from is None:
-        return []
-    repeated = [step for step in job.steps if (step.number or 0) >= clears_from]
-    return [step.name for step in repeated if step.type is StepType.WAIT and step.state is StepState.DONE]
+def _received_signals(job: RetryFacts, steps: StepChanges) -> list[str]:
+    return [name for name in _removed_signals(job, steps) if name not in steps.lost_waits]
+
+
+def _removed_signals(job: RetryFacts, steps: StepChanges) -> list[str]:
+    waits = [step for step in removed(steps, job.steps) if step.type is StepType.WAIT]
+    return [step.name for step in waits if step.state is StepState.DONE]
+
+
+def _repeat_notes(job: RetryFacts, steps: StepChanges, from_step: str) -> Iterator[str]:
+    """Names all that runs again. The order of the calls does not tell the user that, if the task has branches."""
+    gone = removed(steps, job.steps)
+    again = {*steps.reopened, *(step.name for step in gone)}
+    repeated = [step.name for step in job.steps if step.name in again and step.type in WITH_EFFECT]
+    if repeated not in ([], [from_step]):
+        yield f"It repeats {_all_listed('step', repeated)}."
+
+    earlier = [step for step in gone if (step.number or 0) < (steps.clears_from or 0)]
+    if rivals := [step.name for step in earlier if step.type not in WITH_EFFECT]:
+        yield f"It also waits again at {_all_listed('step', rivals)}, because a race starts again as a whole."
+
+    races = Races(job.steps, job.joins)
+    if winners := [step.name for step in races.winners_over(gone) if step.name not in again]:
+        yield f"Any race that {listed('step', winners)} has won stays decided, unless you retry from there."
+    has_head_start = {step.name for step in gone if step.type in (StepType.RECEIVE, StepType.JOIN)}
+    has_head_start.update(set(steps.restored) - again)
+    if losers := [step.name for step in job.steps if step.name in has_head_start and races.has_lost(step)]:
+        yield f"The task had cancelled {listed('step', losers)}, which may win at once with a late result or message."
 
 
 def _step_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
@@ -287,14 +312,15 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
     if plan.undo_jobs:
         yield f"Its failure has enqueued {listed('job', plan.undo_jobs)}, which may undo its work."
     if plan.signals:
-        # Unlike steps and jobs, all of them are named, because each may have to be sent again.
-        names = listed("signal", plan.signals, shown=len(plan.signals))
+        names = _all_listed("signal", plan.signals)
         subject = "A restart would discard" if plan.outcome is RetryOutcome.NEEDS_CHOICE else "It discards"
         yield f"{subject} {names}, which the job must then receive again."
+    steps = plan.changes.steps or StepChanges()
+    if late := [name for name in _removed_signals(job, steps) if name in steps.lost_waits]:
+        yield f"It discards {_all_listed('signal', late)}, which arrived after the race was decided."
     if plan.changes.clears_progress:
         yield "Its progress is cleared."
-    steps = plan.changes.steps
-    if job.may_have_run_again and steps is not None and steps.clears_from is not None:
+    if job.may_have_run_again and steps.clears_from is not None:
         yield "Its progress stays, because an older release has not stored which work reported it."
     if plan.newer is not None:
         yield f"Job {plan.newer} has run since, with the same key and a newer payload. This job has the older one."
@@ -331,6 +357,11 @@ def _is_overdue(step: Step, now: datetime) -> bool:
 
 def _time(at: datetime) -> str:
     return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def _all_listed(noun: str, names: Sequence[str]) -> str:
+    """Names each step or signal, because the user may have to act on any of them."""
+    return listed(noun, names, shown=len(names))
 
 
 def listed(noun: str, items: Sequence[object], *, shown: int = NAMES_SHOWN) -> str:

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 
 from msgspec import Struct, structs
 
+from rota.queue.history.retry_races import WITH_EFFECT, Races
 from rota.queue.steps import FAILED, STEP, WAITING, Step, StepState, StepType, has_reached, timer_of
 
 
@@ -19,11 +20,12 @@ class StepChanges(Struct, frozen=True, omit_defaults=True):
 
     Attributes:
         reopened: The steps that get all their tries again.
-        deleted: The calls that start anew, if the task makes them again.
+        deleted: The calls that start anew, if the task makes them again. Their messages become unread.
         restored: The abandoned calls whose outcome the task can receive after all.
         joins: The joins that have returned a failure, and wait for their jobs again.
         clears_from: The number of the first step that is cleared, so that it and all later ones run again.
-        keeps_signals: Whether the signals that the cleared waits have received stay for the next waits.
+        keeps_signals: Whether the signals in the cleared and deleted waits stay for the next waits.
+        lost_waits: Those of these waits that have lost a race. Their signals came too late, and never stay.
     """
 
     reopened: list[str] = []
@@ -32,6 +34,7 @@ class StepChanges(Struct, frozen=True, omit_defaults=True):
     joins: list[str] = []
     clears_from: int | None = None
     keeps_signals: bool = False
+    lost_waits: list[str] = []
 
 
 def continued(steps: Sequence[Step], failed_step: str | None, failed_joins: Collection[str]) -> StepChanges:
@@ -59,19 +62,43 @@ def continued(steps: Sequence[Step], failed_step: str | None, failed_joins: Coll
     )
 
 
-def cleared(changes: StepChanges, steps: Sequence[Step], first: int) -> StepChanges:
-    """Adds that the steps from this number on run again. A race that one of them has won starts again as a whole."""
-    turns = [step.turn for step in steps if (step.number or 0) >= first and step.turn is not None]
+def cleared(changes: StepChanges, steps: Sequence[Step], first: int, failed_joins: Collection[str] = ()) -> StepChanges:
+    """Adds that the steps from this number on run again. A race that has one of them starts again as a whole.
+
+    An earlier call with an effect keeps its result, even in such a race.
+    """
+    races = Races(steps, failed_joins)
     earlier = [step for step in steps if (step.number or 0) < first]
+    later = [step for step in steps if (step.number or 0) >= first]
+    winners = [step for step in races.winners_over(later) if step.type not in WITH_EFFECT]
+    taken_back = [*later, *winners]
+    turns = [step.turn for step in taken_back if step.turn is not None]
     restored, deleted = _abandoned_since(min(turns), earlier) if turns else ([], set())
+
+    # What a loser has waited for came after the race was decided.
+    late = [step for step in earlier if step.name in restored and step.type not in WITH_EFFECT and races.has_lost(step)]
+    deleted.update(step.name for step in [*winners, *late, *races.passed_over(earlier, taken_back)])
+    deleted.update(changes.deleted)
     # Only clearing gives a step a new idempotency key, so a later step must not be deleted before that.
-    later = {step.name for step in steps if step.number is not None and step.number >= first}
+    deleted.difference_update(step.name for step in later)
+
+    waits = [step for step in steps if step.type is StepType.WAIT and races.has_lost(step)]
     return structs.replace(
         changes,
-        restored=sorted({*changes.restored, *restored}),
-        deleted=sorted({*changes.deleted, *deleted} - later),
+        restored=sorted({*changes.restored, *restored} - deleted),
+        deleted=sorted(deleted),
+        joins=[name for name in changes.joins if name not in deleted],
         clears_from=first,
+        lost_waits=[step.name for step in waits if step.name in deleted or (step.number or 0) >= first],
     )
+
+
+def removed(changes: StepChanges, steps: Iterable[Step]) -> list[Step]:
+    """Returns the steps that a retry with a `clears_from` clears or deletes."""
+    if changes.clears_from is None:
+        return []
+    deleted = set(changes.deleted)
+    return [step for step in steps if step.name in deleted or (step.number or 0) >= changes.clears_from]
 
 
 def _abandoned_since(turn: int, steps: Sequence[Step]) -> tuple[list[str], set[str]]:
@@ -99,7 +126,7 @@ def called_after(failed: Sequence[Step], steps: Sequence[Step], failed_step: str
     if not failed:
         return []
     first = min(failed, key=lambda step: (step.turn or 0, step.ended_at))
-    calls = [step for step in steps if step.type in (STEP, StepType.SPAWN) and _follows(step, first)]
+    calls = [step for step in steps if step.type in WITH_EFFECT and _follows(step, first)]
     if failed_step is None:
         return calls
     # A failure that ends the job also cancels the calls that other branches have just made.

@@ -105,7 +105,7 @@ def test_a_failed_join_is_reopened_only_if_no_step_has_begun_since(later, joins)
 )
 def test_progress_is_cleared_with_the_work_that_reported_it(progress_step, choice, is_cleared):
     planned = plan(facts(FLIGHT, HOTEL, has_progress=True, progress_step=progress_step), **choice)
-    assert (planned.changes.clears_progress, bool(planned.notes)) == (is_cleared, is_cleared)
+    assert (planned.changes.clears_progress, "Its progress is cleared." in planned.notes) == (is_cleared, is_cleared)
 
 
 def test_every_discarded_signal_is_named():
@@ -293,6 +293,7 @@ def test_an_unknown_step_or_job_is_an_error():
 
 UNDONE = "If that has undone a step that stays, retry from that step instead."
 STAYS = "The failure of step 'hotel' stays, unless you retry from there or earlier."
+REPEATS = "It repeats steps 'hotel', 'refund'."
 REFUND = step("refund", 3)
 
 
@@ -304,13 +305,13 @@ REFUND = step("refund", 3)
             [HOTEL, step("refund", 3, "failed")],
             {"failed_step": "hotel"},
             {"from_step": "flight"},
-            ["After step 'hotel' failed, the task ran step 'refund'."],
+            ["After step 'hotel' failed, the task ran step 'refund'.", "It repeats steps 'flight', 'hotel', 'refund'."],
         ),
         (
             [step("hotel", 2, "cancelled"), REFUND],
             {"state": State.QUEUED},
             {"from_step": "hotel"},
-            ["After step 'hotel' was cancelled, the task ran step 'refund'.", UNDONE],
+            ["After step 'hotel' was cancelled, the task ran step 'refund'.", UNDONE, REPEATS],
         ),
         ([HOTEL, step("car", 3, "waiting", abandoned=True, turn=3)], {"failed_step": "hotel"}, {}, []),
         ([HOTEL, REFUND], {}, {}, [STAYS]),
@@ -320,7 +321,7 @@ REFUND = step("refund", 3)
         # The task has received an exception of `raises`, or has never received the failure.
         ([step("hotel", 2, "failed", result=""), REFUND], {}, {}, []),
         ([step("hotel", 2, "failed", abandoned=True), REFUND], {}, {}, []),
-        ([step("hotel", 2, "failed", abandoned=True), REFUND], {}, {"from_step": "hotel"}, []),
+        ([step("hotel", 2, "failed", abandoned=True), REFUND], {}, {"from_step": "hotel"}, [REPEATS]),
     ],
 )
 def test_the_notes_name_what_followed_a_failure_and_the_failures_that_stay(steps, fields, choice, notes):

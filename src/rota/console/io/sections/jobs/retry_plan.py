@@ -1,4 +1,4 @@
-"""The plan of a retry on a job's page, and the page that asks whether a retry keeps the job's signals."""
+"""The plan of a retry on a job's page, and the page that confirms a retry which clears steps."""
 
 from typing import Final
 

@@ -9,7 +9,6 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import JobRef, find_job, inspector_of, may_clear_steps, require_contents
-from rota.console.io.sections.jobs.retry_plan import received_signals
 from rota.console.models.steps import JobSteps, job_message, job_rejected, job_step, page_links, step_chart
 from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page
@@ -88,7 +87,6 @@ async def steps_page(call: Call, params: StepsPageParams) -> Page:
         "total": timeline.total,
         "links": page_links(timeline, params.start, size=PAGE_STEPS, more=more),
         "may_retry": may_clear_steps(call, job),
-        "signals": await received_signals(call, job),
     }
     return Page("jobs/steps.html", values, live_s=None if job.state is State.DONE else LIVE_S)
 

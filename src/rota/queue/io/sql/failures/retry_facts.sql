@@ -38,7 +38,8 @@ SELECT CAST(json_strip_nulls(json_build_object(
                    s.due_at, s.turn, s.after_turn, s.missed_turn, s.abandoned, s.follows_failure
             FROM :"schema".steps AS s
             WHERE s.job_id = e.id AND s.number IS NOT NULL
-              AND (s.number >= bounds.first_number OR s.type = 'wait' OR s.after_turn = bounds.last_after_turn)
+              AND (s.number >= bounds.first_number OR s.type = 'wait' OR s.after_turn = bounds.last_after_turn
+                   OR s.turn > bounds.first_after_turn OR s.turn IS NULL AND s.after_turn >= bounds.first_after_turn)
             ORDER BY s.number) AS step)
 )) AS text) AS facts
 FROM unnest(CAST(CAST($1 AS text[]) AS uuid[])) AS given(id)
@@ -61,6 +62,7 @@ CROSS JOIN LATERAL (
 ) AS joins
 CROSS JOIN LATERAL (
     SELECT count(*) > 0 AS has_steps, max(s.after_turn) AS last_after_turn,
+           min(s.after_turn) FILTER (WHERE s.abandoned OR s.name = CAST($2 AS text)) AS first_after_turn,
            min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting', 'cancelled') OR s.abandoned OR s.name = CAST($2 AS text)
                                     OR joins.jobs -> s.name IS NOT NULL) AS first_number
     FROM :"schema".steps AS s WHERE s.job_id = e.id AND s.number IS NOT NULL
