@@ -521,7 +521,7 @@ class MemorySteps:
             steps[name] = structs.replace(
                 steps[name], state=StepState.WAITING, result=None, tries=0, ended_at=None, due_at=due_at
             )
-        self._delete(job_id, changes.deleted)
+        self._delete(job_id, changes.deleted, repeats=True)
         for name in changes.restored:
             steps[name] = structs.replace(steps[name], abandoned=False, turn=None)
         for name in changes.joins:
@@ -530,7 +530,8 @@ class MemorySteps:
             self.clear(job_id, from_number=changes.clears_from)
         if changes.keeps_signals:
             for step in signals:
-                steps.setdefault(step.name, _as_unreceived(step))
+                if step.name not in changes.lost_waits:
+                    steps.setdefault(step.name, _as_unreceived(step))
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
