@@ -37,9 +37,13 @@ def test_the_plans_name_the_undo_the_signal_the_dependent_and_the_newer_job(site
             ],
         ),
         old_price: (
-            "queued",
+            "needs_choice",
             [],
-            [f"Job {new_price} has run since, with the same key and a newer payload. This job has the older one."],
+            [
+                f"Job {new_price} is a newer version with the same key. "
+                "This job may overwrite its work with older data.",
+                f"To run it anyway, retry it by its ID: `rota jobs retry {old_price}`.",
+            ],
         ),
     }
 

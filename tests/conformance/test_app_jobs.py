@@ -287,3 +287,15 @@ async def test_a_restart_discards_signals_with_a_warning_or_keeps_them(program: 
     assert "may differ from a fresh one" in warning.getMessage()
     await program.drain()
     assert [(job.state, job.result) for job in await program.jobs.list()] == [("done", "card"), ("queued", None)]
+
+
+async def test_only_its_id_retries_an_outdated_version(program: Program, caplog) -> None:
+    old, other = await program.add(dedupe=rota.replace_key("k")), await program.add()
+    await program.drain()
+    new = await program.add(path="worse", dedupe=rota.replace_key("k"))
+    await program.drain()
+
+    assert await program.jobs.retry(task="load") == JobChanges([new, other], {old: "needs_choice"})
+    assert "needs a choice" in caplog.text
+    await program.app.cancel(new)
+    assert await program.jobs.retry(ids=[old]) == JobChanges([old], {})

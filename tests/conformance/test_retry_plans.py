@@ -9,7 +9,7 @@ from rota.queue.job import Conditions, NewJob, Outcome, State, debounce_key, mer
 from rota.queue.progress import Progress
 from rota.queue.steps import NEVER, Begin, Failed, Sleep, Spawn, Succeeded, Wait
 from tests.conformance.queues import HOLDER, LEASE_S
-from tests.conformance.step_calls import load, signal, started, states, write, write_all
+from tests.conformance.step_calls import load, signal, started, states, suspend, write, write_all
 
 DAY_S = 86400.0
 POSITION = {"next_page": 4}
@@ -258,9 +258,25 @@ async def test_the_plan_names_a_newer_job_with_the_replace_key(queue, key, is_na
     await queue.finish_one(old, Outcome.FAILED)
     queue.advance(1)
     await queue.finish_one(await started(queue, dedupe=key))
-    assert (await plan(queue, old.job_id)).newer is None, "it has the same payload"
+    has_old_results = is_named and has_steps
+    assert ((await plan(queue, old.job_id)).newer is not None) is has_old_results, "it has the same payload"
     queue.advance(1)
     new = await started(queue, payload='{"version": 2}', dedupe=key)
     assert (await plan(queue, old.job_id)).newer == (new.job_id if is_named else None)
     await queue.finish_one(new)
     assert (await plan(queue, old.job_id)).newer == (new.job_id if is_named else None)
+
+
+@pytest.mark.parametrize("fate", ["sleeps", "is cancelled before it starts"])
+async def test_a_version_is_outdated_whatever_becomes_of_the_newer_one(queue, fate):
+    old = await started(queue, dedupe=replace_key("k"))
+    await queue.finish_one(old, Outcome.FAILED)
+    queue.advance(1)
+    new = await queue.add(payload='{"version": 2}', dedupe=replace_key("k"))
+    if fate == "sleeps":
+        lease = await queue.claim_one(new)
+        await write(queue, Sleep(lease, "pause", 1, 60))
+        await suspend(queue, lease, "pause")
+    else:
+        await queue.cancel(new)
+    assert (await plan(queue, old.job_id)).newer == new

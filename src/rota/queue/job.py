@@ -676,7 +676,7 @@ class RetryOutcome(StrEnum):
     NO_SUCH_STEP = "no_such_step"
     """The job lacks the chosen step."""
     NEEDS_CHOICE = "needs_choice"
-    """Steps have run after its failure, and the operator has not chosen what becomes of them."""
+    """Its work may have been undone, or it is outdated, and the operator has not chosen what becomes of it."""
     HELD = "held"
     """Another job holds its uniqueness key."""
     CANCELLED = "cancelled"

@@ -43,7 +43,8 @@ class MemoryJobSource:
         """Retries all matching jobs."""
         ids = self._selected(Action.RETRY, wanted)
         others = self._store.ended_dependents(ids + self._in_other_states(Action.RETRY, wanted)) if dependents else []
-        plans = self._store._retry_jobs(ids, choice) | self._store._retry_jobs(others, dependents=others)
+        plans = self._store._retry_jobs(ids, choice, by_filter=wanted.ids is None)
+        plans |= self._store._retry_jobs(others, dependents=others)
         return [result_of(plan) for plan in plans.values()]
 
     async def cancel(self, wanted: SearchFilter, *, reason: str, children: bool) -> list[ActionResult]:

@@ -5,7 +5,7 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from rota.queue.job import Outcome, State
+from rota.queue.job import Finish, Outcome, State
 from rota.queue.steps import Sleep
 from tests.integration.programs import run_rota
 from tests.integration.waiting import jobs  # noqa: F401 - a fixture
@@ -134,3 +134,15 @@ async def test_a_sleep_is_ended_and_a_compensation_is_shown_and_forced(jobs, rot
     assert "job ids only" in rota("jobs", "cancel", "--all", "--force", status=2)
     assert "is cancelled" in rota("jobs", "cancel", run.id, "--force")
     assert "has already ended" in rota("jobs", "wake", run.id, status=1)
+
+
+async def test_a_filter_skips_undone_work_and_says_what_to_type(jobs, rota):
+    undone, other, refund = await jobs.start("order"), await jobs.start("order"), await jobs.add("refund")
+    await undone.step("charge")
+    await jobs.store.finish(
+        [Finish(undone.lease, Outcome.FAILED, undo_jobs=(refund,)), Finish(other.lease, Outcome.FAILED)]
+    )
+    output = rota("jobs", "retry", "--failed", "--yes", status=1)
+    assert "its work may have been undone" in output and f"`rota jobs retry {undone.id}`" in output
+    assert [(await jobs.row(run.id)).state for run in (undone, other)] == ["failed", "queued"]
+    assert "is queued" in rota("jobs", "retry", undone.id)

@@ -50,6 +50,15 @@ async def test_the_pages_show_the_plan(site, jobs):
     assert await jobs.step_names(trip) == []
 
 
+async def test_the_confirmation_of_a_bulk_retry_names_undone_work(site, jobs):
+    run, refund = await jobs.start("order"), await jobs.add("refund")
+    await run.step("charge")
+    await jobs.store.finish([Finish(run.lease, Outcome.FAILED, undo_jobs=(refund,))])
+    client = await site.client("operator")
+    page = (await client.get("/bulk-actions/new?action=retry&state=failed")).text
+    assert "It will be skipped" in page and f"rota jobs retry {run.id}" in page
+
+
 async def paid_order(jobs):
     run = await jobs.start("order", tenant="acme")
     await jobs.store.steps.signal(run.id, f"paid {MARKUP}", "true")

@@ -74,6 +74,7 @@ def test_a_view_enqueues_jobs_that_the_worker_runs_and_the_admin_shows(shop: str
     # The retry in the admin must show this part of its plan.
     psql(shop, "UPDATE rota.tries SET undo_jobs = ARRAY[job_id]; UPDATE rota.ended_jobs SET progress = '{}'")
     seen = json.loads(run(shop, "visit.py", "operate"))
+    assert "0 of 1 jobs are back" in seen["after all"] and "retry it by its ID" in seen["after all"]
     assert "which may undo its work" in seen["after action"]
     assert "no frame" in seen["list"] and "no frame" in seen["detail"]
     assert seen["add"] == 403

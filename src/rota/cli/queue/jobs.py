@@ -248,7 +248,9 @@ def retry(  # noqa: PLR0917 - the options of a command
     steps have run after its failure, such as a refund, it needs one of those options or --keep-steps. Steps that are
     cleared lose their progress, and their signals unless you add --keep-signals.
 
-    With --failed, --error-group or --state, this counts the matching jobs and asks for confirmation.
+    With --failed, --error-group or --state, this counts the matching jobs and asks for confirmation. It skips a job
+    that has a newer version with the same replace or debounce key. A job whose failure has enqueued another job, which
+    may have undone its work, needs one of the options above. Give the ID of such a job to retry it anyway.
     """
     fingerprint = filters.parse_error_group(error_group)
     if fingerprint is not None and not state:

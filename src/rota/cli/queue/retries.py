@@ -182,7 +182,7 @@ class RetryMatching(FilterCommand):
 
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         self.matching.update(ids)
-        plans = await preview(database, ids, self.choice)
+        plans = await preview(database, ids, self.choice, by_filter=True)
         self.noted.extend(plan for plan in plans.values() if plan.notes)
         self.dependents.update(set(await read_dependents(database, ids)) - self.matching)
         self.dependents.difference_update(ids)
@@ -314,7 +314,7 @@ def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
         _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
     for note in plan.notes:
         _print(note, indent)
-    if plan.outcome is RetryOutcome.NEEDS_CHOICE:
+    if plan.outcome is RetryOutcome.NEEDS_CHOICE and not plan.is_outdated:
         _print(CHOOSE, indent)
     if plan.signals:
         _print(KEEP_SIGNALS, indent)
@@ -343,6 +343,8 @@ def _as_json(result: Retried) -> dict[str, object]:
 
 
 def _describe(result: Retried | RetryPlan) -> str:
+    is_outdated = isinstance(result, RetryPlan) and result.is_outdated
+    doubt = "it is an outdated version" if is_outdated else "its work may have been undone"
     holder = "another job" if result.holder is None else f"job {result.holder}"
     return {
         RetryOutcome.QUEUED: "is queued",
@@ -350,5 +352,5 @@ def _describe(result: Retried | RetryPlan) -> str:
         RetryOutcome.DONE: "is done; enqueue a new job to do it again",
         RetryOutcome.HELD: f"was not retried: {holder} holds its key",
         RetryOutcome.RUNNER: f"was not retried: {RUNNER_REASON}",
-        RetryOutcome.NEEDS_CHOICE: "was not retried: later steps may have undone earlier ones",
+        RetryOutcome.NEEDS_CHOICE: f"was not retried: {doubt}",
     }.get(result.outcome, "was not retried")

@@ -122,7 +122,7 @@ def job_outcome(result: ActionResult) -> JobOutcome:
     """Adds the words to a result."""
     outcome = result.outcome
     message = _changed(outcome) if outcome in CHANGES else REFUSALS[outcome]
-    notes = result.notes if outcome in CHANGES else ()
+    notes = result.notes if outcome in CHANGES or outcome is ActionOutcome.NEEDS_CHOICE else ()
     return JobOutcome(result.id, outcome in CHANGES, outcome, " ".join([message, *notes]), result.holder)
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from django.contrib import admin, messages
 from django.db.models import TextField
 from django.db.models.functions import Cast
+from django.forms import BooleanField
 from django.http import HttpRequest
 from django.urls import NoReverseMatch, reverse
 from django.utils.html import format_html
@@ -32,7 +33,7 @@ _NOT_RETRIED = {
     RetryOutcome.RUNNER: "a runner job has one terminal state",
     RetryOutcome.CANCELLED: "they depend on a job that did not succeed, so select that job too",
     RetryOutcome.NEEDS_CHOICE: (
-        "steps have run after their failure, so use {rota} jobs retry with --restart or --from-step"
+        "they are outdated or their work may have been undone, so check {rota} jobs retry ID --dry-run"
     ),
 }
 _SHOWN_BY = {name: f"shown_{name}" for name in ("payload", "result", "progress", "queue")}
@@ -147,10 +148,11 @@ class JobAdmin(admin.ModelAdmin):
         ids = [job.pk for job in queryset]
         given = [*map(str, ids)]
         edges = [(row["job_id"], row["awaited_id"]) for row in _fetch(admin_sql("awaited.sql", conf.schema()), given)]
+        by_filter = BooleanField(required=False).clean(request.POST.get("select_across"))
         plans: dict[JobId, RetryPlan] = {}
         # One statement per job, as for a cancellation.
         for job_id in awaited_first(ids, edges):
-            plans |= without_loop(retry_jobs(_run, [job_id]))
+            plans |= without_loop(retry_jobs(_run, [job_id], by_filter=by_filter))
         rows = _fetch(admin_sql("ended_dependents.sql", conf.schema()), given, None, None)
         self._report(request, list(plans.values()), [row["id"] for row in rows], selected=len(ids))
 
@@ -161,7 +163,9 @@ class JobAdmin(admin.ModelAdmin):
         for outcome, reason in _NOT_RETRIED.items():
             if outcome in outcomes:
                 self.message_user(request, f"Some were not retried: {reason.format(rota=ROTA)}.", messages.WARNING)
-        for plan in [plan for plan in plans if plan.outcome is RetryOutcome.QUEUED and plan.notes][:NOTES_SHOWN]:
+        skipped = [plan for plan in plans if plan.outcome is RetryOutcome.NEEDS_CHOICE]
+        noted = [plan for plan in plans if plan.outcome is RetryOutcome.QUEUED and plan.notes]
+        for plan in [*skipped, *noted][:NOTES_SHOWN]:
             self.message_user(request, f"Job {plan.id}: {' '.join(plan.notes)}", messages.WARNING)
         if dependents:
             self.message_user(request, f"Dependents were not retried: {listed('job', dependents)}.", messages.WARNING)

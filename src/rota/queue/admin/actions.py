@@ -101,7 +101,7 @@ REFUSALS: Final = {
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
     ActionOutcome.CANCELLED_AGAIN: "The job depends on a job that did not succeed. Retry that job first.",
     ActionOutcome.NEEDS_CHOICE: (
-        "Steps that ran after the failure may have undone earlier ones. Retry the job from the start or from a step."
+        "The job's work may have been undone, or a newer job has its key. Check its plan, and retry it by its ID."
     ),
 }
 """The outcomes that left the job unchanged, each with its reason."""

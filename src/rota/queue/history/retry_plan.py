@@ -3,7 +3,8 @@
 A job that is retried must end as a fresh one would, or its plan must name the difference. If the task has received the
 failure of a step and has then called other steps, those may have undone its earlier work. A replay in which the step
 succeeds would skip them, and would end as done on results that are untrue. So the operator must choose what becomes of
-the steps. docs/guide/managing-jobs.md has the table of what a job keeps.
+the steps. A job that a filter has selected also needs a choice if it is outdated, or if another job may have undone
+its work, because the operator has not looked at it. docs/reference/administration.md has the table of what a job keeps.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set
@@ -54,12 +55,14 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     Attributes:
         steps: At least the first step that is unfinished, failed, abandoned or chosen, and all later ones. Also all
             waits, the step that was called last, and those that have overlapped an abandoned or chosen step.
+        has_finished_steps: Whether any of its steps is done.
         failed_step: The step whose failure has ended the job.
         undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
         has_progress: Whether it has reported progress since its last `rota.Again`, if any.
         may_have_run_again: Whether its progress may be from before a `rota.Again`. Rows from before 0.7.0 do not say.
         holder: The job that has taken its uniqueness key.
-        newer: The newest job with its replace key and another payload that has started.
+        newer: The newest later job with its replace key. The same payload counts only if this job has finished steps,
+            whose results may be outdated.
         after: The jobs without success that would cancel it again.
         joins: For each join that has returned a failure, the jobs that have not been retried since.
         celery_group: The ID of its group or chord.
@@ -72,7 +75,7 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     run_after: datetime
     epoch: int = 0
     for_runner: bool = False
-    has_steps: bool = False
+    has_finished_steps: bool = False
     steps: list[Step] = []
     failed_step: str | None = None
     undo_jobs: list[JobId] = []
@@ -117,7 +120,8 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
         awaited: The jobs that it depends on, which did not succeed and are not retried.
         signals: The signals that it discards. If it needs a choice, those that a restart would.
         undo_jobs: The jobs that may have undone work which it keeps.
-        newer: A job whose newer payload it may overwrite.
+        newer: A newer job whose work it may overwrite.
+        is_outdated: Whether it needs a choice because of that job. Only a retry by its ID runs it.
         notes: Sentences on these and on whatever else makes it differ from a fresh job.
     """
 
@@ -131,12 +135,13 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
     signals: list[str]
     undo_jobs: list[JobId]
     newer: JobId | None
+    is_outdated: bool = False
     notes: list[str]
     changes: RetryChanges
 
 
 def plan_retries(
-    jobs: Sequence[RetryFacts], choice: StepChoice, *, dependents: Collection[JobId] = ()
+    jobs: Sequence[RetryFacts], choice: StepChoice, *, dependents: Collection[JobId] = (), by_filter: bool = False
 ) -> dict[JobId, RetryPlan]:
     """Plans the retry of several jobs together, each behind those that it waits for.
 
@@ -144,6 +149,7 @@ def plan_retries(
         jobs: Their facts.
         choice: What becomes of their steps.
         dependents: Those that are included only because they have ended with another job. They get no choice.
+        by_filter: Whether the user has selected the jobs in another way than by their IDs, as dependents always are.
     """
     by_id = {job.id: job for job in jobs}
     edges = [(job.id, other) for job in jobs for other in chain(job.after, *job.joins.values())]
@@ -151,7 +157,13 @@ def plan_retries(
     for job_id in awaited_first(list(by_id), edges):
         is_dependent = job_id in dependents
         own_choice = NO_CHOICE if is_dependent else choice
-        plans[job_id] = _plan(by_id[job_id], own_choice, retried=retried, is_dependent=is_dependent)
+        plans[job_id] = _plan(
+            by_id[job_id],
+            own_choice,
+            retried=retried,
+            is_dependent=is_dependent,
+            is_named=not (by_filter or is_dependent),
+        )
         if plans[job_id].outcome is RetryOutcome.QUEUED:
             retried.add(job_id)
     return plans
@@ -177,7 +189,7 @@ def as_retried(plan: RetryPlan, choice: StepChoice) -> Retried:
     return Retried(plan.id, RetryOutcome.QUEUED if plan.outcome in APPLIED else plan.outcome, plan.holder)
 
 
-def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_dependent: bool) -> RetryPlan:
+def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_dependent: bool, is_named: bool) -> RetryPlan:
     """Plans the retry of one job. `retried` has the jobs that are retried before it."""
     clears_from = _first_cleared(job, choice)
     continues = job.state in ENDED and job.state is not State.DONE and not choice.restart
@@ -192,12 +204,17 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     after = set(job.after) - retried
     awaited = after.union(*(job.joins[name] for name in joins)) - retried
 
+    undo_jobs = job.undo_jobs if job.has_finished_steps or job.has_progress else []
+    is_outdated = not is_named and job.newer is not None
+    may_be_undone = later or (undo_jobs and not is_named)
+    has_choice = choice.keep_steps or choice.clears
+
     refusals = {
         RetryOutcome.LEASED: job.state is State.LEASED,
         RetryOutcome.RUNNER: job.for_runner and job.state in ENDED,
         RetryOutcome.DONE: job.state is State.DONE,
         RetryOutcome.NO_SUCH_STEP: choice.clears and clears_from is None,
-        RetryOutcome.NEEDS_CHOICE: later and not (choice.keep_steps or choice.clears),
+        RetryOutcome.NEEDS_CHOICE: is_outdated or (may_be_undone and not has_choice),
         RetryOutcome.HELD: job.holder is not None,
         RetryOutcome.BLOCKED: is_dependent and (awaited or (job.joins and not joins)),
         RetryOutcome.CANCELLED: after,
@@ -217,7 +234,8 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
 
     # Without a choice, the plan names the signals that a restart would discard.
-    clearing = cleared(steps, job.steps, 0, job.joins) if outcome is RetryOutcome.NEEDS_CHOICE else steps
+    advises_restart = outcome is RetryOutcome.NEEDS_CHOICE and not is_outdated
+    clearing = cleared(steps, job.steps, 0, job.joins) if advises_restart else steps
     discarded_signals = [] if choice.keep_signals else _received_signals(job, clearing)
 
     plan = RetryPlan(
@@ -229,8 +247,9 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         repeats=[] if choice.clears else [*(step.name for step in failed), *joins],
         awaited=sorted(awaited),
         signals=discarded_signals,
-        undo_jobs=job.undo_jobs if job.has_steps or job.has_progress else [],
+        undo_jobs=undo_jobs,
         newer=job.newer,
+        is_outdated=is_outdated,
         notes=[],
         changes=changes,
     )
@@ -239,6 +258,8 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     step_notes = _step_notes(job, steps) if continues or choice.from_step is not None else ()
     repeat_notes = () if choice.from_step is None else _repeat_notes(job, steps, choice.from_step)
     notes = [*step_notes, *repeat_notes, *_notes(job, plan)]
+    if outcome is RetryOutcome.NEEDS_CHOICE and (is_outdated or not later):
+        notes.append(f"To run it anyway, retry it by its ID: `{ROTA} jobs retry {job.id}`.")
     return structs.replace(plan, notes=notes)
 
 
@@ -313,7 +334,8 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
         yield f"Its failure has enqueued {listed('job', plan.undo_jobs)}, which may undo its work."
     if plan.signals:
         names = _all_listed("signal", plan.signals)
-        subject = "A restart would discard" if plan.outcome is RetryOutcome.NEEDS_CHOICE else "It discards"
+        advises_restart = plan.outcome is RetryOutcome.NEEDS_CHOICE and not plan.is_outdated
+        subject = "A restart would discard" if advises_restart else "It discards"
         yield f"{subject} {names}, which the job must then receive again."
     steps = plan.changes.steps or StepChanges()
     if late := [name for name in _removed_signals(job, steps) if name in steps.lost_waits]:
@@ -323,7 +345,7 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
     if job.may_have_run_again and steps.clears_from is not None:
         yield "Its progress stays, because an older release has not stored which work reported it."
     if plan.newer is not None:
-        yield f"Job {plan.newer} has run since, with the same key and a newer payload. This job has the older one."
+        yield f"Job {plan.newer} is a newer version with the same key. This job may overwrite its work with older data."
     yield from _time_notes(job, plan.changes)
     if job.celery_group is not None:
         yield (

@@ -34,13 +34,14 @@ async def read_plans(
     choice: StepChoice = NO_CHOICE,
     *,
     dependents: Collection[JobId] = (),
+    by_filter: bool = False,
     now: datetime | None = None,
 ) -> dict[JobId, RetryPlan]:
-    """Plans the retry of those jobs that exist. `dependents` says which of them have only ended with another job."""
+    """Plans the retry of those jobs that exist. `plan_retries` describes the arguments."""
     rows = await fetch("retry_facts.sql", [*map(str, ids)], choice.from_step, now)
     # The hook reads the subclass that freezegun puts in place of `datetime`.
     jobs = [msgspec.json.decode(row["facts"], type=RetryFacts, dec_hook=from_json) for row in rows]
-    return plan_retries(jobs, choice, dependents=set(dependents))
+    return plan_retries(jobs, choice, dependents=set(dependents), by_filter=by_filter)
 
 
 async def retry_jobs(
@@ -49,6 +50,7 @@ async def retry_jobs(
     choice: StepChoice = NO_CHOICE,
     *,
     dependents: Collection[JobId] = (),
+    by_filter: bool = False,
     now: datetime | None = None,
 ) -> dict[JobId, RetryPlan]:
     """Plans the retry of jobs, like `read_plans`, and applies the plans. Returns each plan with its real outcome.
@@ -58,7 +60,7 @@ async def retry_jobs(
     plans: dict[JobId, RetryPlan] = {}
     pending = list(ids)
     for _ in range(ATTEMPTS_MAX):
-        planned = await read_plans(fetch, pending, choice, dependents=dependents, now=now)
+        planned = await read_plans(fetch, pending, choice, dependents=dependents, by_filter=by_filter, now=now)
         changes = [plan.changes for plan in planned.values() if plan.outcome in APPLIED]
         rows = await fetch("retry.sql", msgspec.json.encode(changes).decode(), now) if changes else []
         applied = {row["id"] for row in rows}

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from itertools import chain
 
 from msgspec import structs
@@ -26,6 +27,7 @@ from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.rows import LastRun, MemoryRows
 from rota.queue.memory.steps import MemorySteps
+from rota.queue.steps import StepState
 
 
 class MemoryRetries:
@@ -50,7 +52,7 @@ class MemoryRetries:
 
     def plan_retry(self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None) -> RetryPlan:
         """Returns what `retry` would do. Raises `JobNotFound` if there is no such job."""
-        return plan_of(job_id, self._plans([job_id], choice, (), self._rows.time(now)))
+        return plan_of(job_id, self._plans([job_id], choice, self._rows.time(now)))
 
     def retry(
         self,
@@ -77,14 +79,16 @@ class MemoryRetries:
         choice: StepChoice = NO_CHOICE,
         *,
         dependents: Collection[JobId] = (),
+        by_filter: bool = False,
         now: datetime | None = None,
     ) -> dict[JobId, RetryPlan]:
         """Retries those jobs that exist, and returns each plan with its real outcome."""
         at = self._rows.time(now)
+        planned = partial(self._plans, choice=choice, at=at, dependents=dependents, by_filter=by_filter)
         plans = {}
         # Each job is planned again in its turn, because an earlier one may have taken its key.
-        for job_id in self._plans(sorted(ids, reverse=True), choice, dependents, at):
-            plan = self._plans([job_id], choice, dependents, at)[job_id]
+        for job_id in planned(sorted(ids, reverse=True)):
+            plan = planned([job_id])[job_id]
             if plan.outcome in APPLIED:
                 self._apply(plan.changes, at)
             if plan.outcome is RetryOutcome.QUEUED and job_id in self._rows.ended:
@@ -108,14 +112,21 @@ class MemoryRetries:
         return reached[given:]
 
     def _plans(
-        self, ids: Iterable[JobId], choice: StepChoice, dependents: Collection[JobId], at: datetime
+        self,
+        ids: Iterable[JobId],
+        choice: StepChoice,
+        at: datetime,
+        *,
+        dependents: Collection[JobId] = (),
+        by_filter: bool = False,
     ) -> dict[JobId, RetryPlan]:
         jobs = [self._facts(row, at) for row in map(self._rows.find, ids) if row is not None]
-        return plan_retries(jobs, choice, dependents=dependents)
+        return plan_retries(jobs, choice, dependents=dependents, by_filter=by_filter)
 
     def _facts(self, row: JobRow, at: datetime) -> RetryFacts:
         rows = self._rows
         steps = [step for step in self._steps.load(row.id).steps if step.number is not None]
+        has_finished_steps = any(step.state is StepState.DONE for step in steps)
         run = rows.last_runs.get(row.id, LastRun())
         expires_at, expires_s = rows.dependents_deadlines.get(row.id, (None, None))
         joins = {}
@@ -128,7 +139,7 @@ class MemoryRetries:
             now=at,
             run_after=row.run_after,
             epoch=row.lease_epoch,
-            has_steps=bool(steps),
+            has_finished_steps=has_finished_steps,
             steps=steps,
             failed_step=run.failed_step,
             undo_jobs=list(run.undo_jobs),
@@ -138,7 +149,7 @@ class MemoryRetries:
             expires_at=expires_at,
             expires_s=expires_s,
             holder=self._key_holder(self._as_retried(row, at), at),
-            newer=self._newer(row),
+            newer=self._newer(row, any_payload=has_finished_steps),
             after=self._dependencies.cancelling(row.id),
             joins=joins,
         )
@@ -147,8 +158,8 @@ class MemoryRetries:
         row = self._rows.find(job_id)
         return row is None or (row.state in ENDED and row.state is not State.DONE)
 
-    def _newer(self, row: JobRow) -> JobId | None:
-        """Returns the latest job that has started with the key of this ended one, but with another payload."""
+    def _newer(self, row: JobRow, *, any_payload: bool) -> JobId | None:
+        """Returns the latest later job with the replace key of this ended one."""
         key = self._rows.replace_keys.get(row.id)
         if key is None or row.state not in ENDED:
             return None
@@ -156,7 +167,7 @@ class MemoryRetries:
         for job_id, other_key in self._rows.replace_keys.items():
             if other_key == key and job_id > row.id:
                 other = self._rows.find(job_id)
-                if other is not None and _supersedes(other, row):
+                if other is not None and _is_same_work(other, row) and (any_payload or other.payload != row.payload):
                     newer.append(job_id)
         return max(newer, default=None)
 
@@ -212,8 +223,7 @@ class MemoryRetries:
         )
 
 
-def _supersedes(newer: JobRow, row: JobRow) -> bool:
-    """Returns whether a newer job with the same key has run another payload for the same task and tenant."""
-    has_started = newer.state is not State.QUEUED and newer.started_at is not None
+def _is_same_work(newer: JobRow, row: JobRow) -> bool:
+    """Returns whether two jobs with one key are of the same task and tenant."""
     shares_tenant = newer.tenant == row.tenant or None in (newer.tenant, row.tenant)
-    return has_started and shares_tenant and newer.kind == row.kind and newer.payload != row.payload
+    return shares_tenant and newer.kind == row.kind

@@ -102,6 +102,8 @@ class Jobs:
         """Queues matching jobs again with new tries, like `rota jobs retry`. A job with steps continues.
 
         It logs a warning if the plan of a job names a difference from a fresh job, such as a signal that is discarded.
+        Unless `ids` names it, a job is skipped if it has a newer version with the same replace or debounce key. So is
+        one whose failure has enqueued a job that may have undone its work, unless you choose what becomes of its steps.
 
         Args:
             from_step: Runs this step and all later ones again.
@@ -128,6 +130,9 @@ class Jobs:
         noted_results = [result for result in results if result.outcome is ActionOutcome.RETRIED and result.notes]
         for result in noted_results[:WARNINGS_MAX]:
             log.warning("retried job may differ from a fresh one", job_id=str(result.id), reason=" ".join(result.notes))
+        undecided = [result for result in results if result.outcome is ActionOutcome.NEEDS_CHOICE]
+        for result in undecided[:WARNINGS_MAX]:
+            log.warning("job needs a choice to be retried", job_id=str(result.id), reason=" ".join(result.notes))
         return changes_of(results, named=checked.wanted.ids or ())
 
     async def cancel(

@@ -46,6 +46,8 @@ def operate() -> dict[str, object]:
     strict.force_login(operator)
     found["foreign post"] = strict.post("/admin/rota/job/", retry).status_code
     client.force_login(operator)
+    everything = retry | {"select_across": "1"}
+    found["after all"] = client.post("/admin/rota/job/?state=failed", everything, follow=True).content.decode()
     found["after action"] = client.post("/admin/rota/job/", retry, follow=True).content.decode()
     found["after operator"] = Job.objects.get(pk=failed.pk).state
     client.post("/admin/rota/job/", {"action": "cancel", "_selected_action": [str(failed.pk)]})

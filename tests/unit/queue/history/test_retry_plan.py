@@ -43,11 +43,12 @@ def step(name, number, state="done", type="step", **fields):
 
 def facts(*steps, **fields):
     defaults = {"id": JOB, "kind": "trip", "state": State.FAILED, "now": NOW, "run_after": NOW, "epoch": 1}
-    return RetryFacts(steps=list(steps), has_steps=bool(steps), **defaults | fields)
+    has_finished_steps = any(one.state is StepState.DONE for one in steps)
+    return RetryFacts(steps=list(steps), has_finished_steps=has_finished_steps, **defaults | fields)
 
 
-def plan(job, *, is_dependent=False, **choice):
-    return plan_retries([job], StepChoice(**choice), dependents=[job.id] * is_dependent)[job.id]
+def plan(job, *, is_dependent=False, by_filter=False, **choice):
+    return plan_retries([job], StepChoice(**choice), dependents=[job.id] * is_dependent, by_filter=by_filter)[job.id]
 
 
 FLIGHT, HOTEL = step("flight", 1), step("hotel", 2, "failed")
@@ -124,9 +125,24 @@ def test_undo_jobs_matter_only_to_a_job_that_keeps_work():
         assert planned.outcome == "queued" and str(OTHER) in planned.notes[0]
 
 
-def test_a_newer_job_is_named_and_refuses_nothing():
-    planned = plan(facts(newer=OTHER))
-    assert planned.outcome == "queued" and str(OTHER) in planned.notes[0]
+@pytest.mark.parametrize("selection", [{"by_filter": True}, {"is_dependent": True}])
+@pytest.mark.parametrize("cause", [{"newer": OTHER}, {"undo_jobs": [OTHER]}])
+def test_an_outdated_or_undone_job_runs_only_if_it_is_named(cause, selection):
+    job = facts(FLIGHT, **cause)
+    named, selected = plan(job), plan(job, **selection)
+    assert (named.outcome, selected.outcome) == ("queued", "needs_choice")
+    assert str(OTHER) in named.notes[0]
+    assert selected.notes == [*named.notes, f"To run it anyway, retry it by its ID: `rota jobs retry {JOB}`."]
+
+
+@pytest.mark.parametrize("choice", [{"restart": True}, {"from_step": "flight"}, {"keep_steps": True}])
+def test_a_choice_about_steps_covers_an_undo_but_no_outdated_version(choice):
+    assert plan(facts(FLIGHT, undo_jobs=[OTHER]), by_filter=True, **choice).outcome == "queued"
+    assert plan(facts(FLIGHT, newer=OTHER), by_filter=True, **choice).outcome == "needs_choice"
+
+
+def test_a_filter_retries_a_job_that_has_nothing_to_undo():
+    assert plan(facts(HOTEL, undo_jobs=[OTHER]), by_filter=True).outcome == "queued"
 
 
 @pytest.mark.parametrize(
@@ -375,7 +391,7 @@ OLD_PROGRESS = {"has_progress": True, "may_have_run_again": True}
         (
             facts(newer=OTHER),
             {},
-            f"Job {OTHER} has run since, with the same key and a newer payload. This job has the older one.",
+            f"Job {OTHER} is a newer version with the same key. This job may overwrite its work with older data.",
         ),
         (
             facts(celery_group="g1"),

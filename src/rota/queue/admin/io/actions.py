@@ -162,12 +162,13 @@ class JobActions:
         to_queue: str | None = None,
         choice: StepChoice = NO_CHOICE,
         are_dependents: bool = False,
+        by_filter: bool = False,
     ) -> list[ActionResult]:
         """Like `apply`, within a transaction. It skips jobs that are not in `states`, or that ended after `as_of`.
 
         `reason` is stored with a cancelled job. By default it names the actor. `force` skips its compensation.
         `to_queue` is the destination of a move, and `choice` applies to a retry. `are_dependents` says that the jobs
-        are retried only because they have ended with another job.
+        are retried only because they have ended with another job, and `by_filter` that a filter has selected them.
         """
         outcomes = dict.fromkeys(ids, ActionOutcome.NOT_FOUND)
         accepted = []
@@ -187,7 +188,8 @@ class JobActions:
             await self._retry(transaction, in_backoff, NO_CHOICE)
         retried = {}
         if accepted and action is Action.RETRY:
-            plans = await self._retry(transaction, accepted, choice, dependents=accepted if are_dependents else ())
+            dependents = accepted if are_dependents else ()
+            plans = await self._retry(transaction, accepted, choice, dependents=dependents, by_filter=by_filter)
             retried = {job_id: result_of(plan) for job_id, plan in plans.items()}
             outcomes |= {job_id: result.outcome for job_id, result in retried.items()}
         elif accepted:
@@ -229,9 +231,14 @@ class JobActions:
         choice: StepChoice,
         *,
         dependents: Sequence[JobId] = (),
+        by_filter: bool = False,
     ) -> dict[JobId, RetryPlan]:
         return await retry_jobs(
-            partial(self._queue_sql.fetch, conn=transaction.conn), ids, choice, dependents=dependents
+            partial(self._queue_sql.fetch, conn=transaction.conn),
+            ids,
+            choice,
+            dependents=dependents,
+            by_filter=by_filter,
         )
 
     async def _change(

@@ -71,7 +71,7 @@ class BulkActions:
         ids = (await search.ids(selected, limit=CHUNK_MAX, below=HIGHEST_ID)).ids
         found = await read_dependents(self._database, ids, tenant=actor.tenant, limit=CHUNK_MAX)
         left = set(found).difference(await search.matches(selected, found, CHUNK_MAX))
-        plans = (await preview(self._database, ids, dependents=sorted(left))).values()
+        plans = (await preview(self._database, ids, dependents=sorted(left), by_filter=True)).values()
         return [plan for plan in plans if plan.id not in left], [plan for plan in plans if plan.id in left]
 
     async def _count(self, search: JobSearch, selected: SearchFilter, now: datetime) -> tuple[int, bool]:

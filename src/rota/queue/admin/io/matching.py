@@ -104,6 +104,7 @@ class MatchingJobs:
             reason=reason,
             to_queue=to_queue,
             choice=choice,
+            by_filter=self._selected.ids is None,
         )
         # An early job that was left unchanged still matches, and is reported in its turn.
         moved = (ActionOutcome.RETRIED, ActionOutcome.CANCELLED_AGAIN)

@@ -16,12 +16,19 @@ from rota.queue.monitor.io.waits import WaitQueries
 
 
 async def preview(
-    database: Database, ids: Sequence[JobId], choice: StepChoice = NO_CHOICE, *, dependents: Sequence[JobId] = ()
+    database: Database,
+    ids: Sequence[JobId],
+    choice: StepChoice = NO_CHOICE,
+    *,
+    dependents: Sequence[JobId] = (),
+    by_filter: bool = False,
 ) -> dict[JobId, RetryPlan]:
     """Plans the retry of these jobs and their `dependents`, in its order. `choice` applies only to the former."""
     if not await WaitQueries(database).allowed():
         return {}
-    return await read_plans(queue_statements(database).fetch, [*ids, *dependents], choice, dependents=dependents)
+    return await read_plans(
+        queue_statements(database).fetch, [*ids, *dependents], choice, dependents=dependents, by_filter=by_filter
+    )
 
 
 async def read_dependents(

@@ -18,20 +18,20 @@ SELECT CAST(json_strip_nulls(json_build_object(
     'newer', (
         SELECT newer.id FROM (
             (SELECT n.id FROM :"schema".ended_jobs AS n
-             WHERE n.replace_key = e.replace_key AND n.id > e.id AND n.started_at IS NOT NULL
-               AND :unindexed(n.kind) = e.kind AND n.payload <> e.payload AND coalesce(n.tenant = e.tenant, true)
+             WHERE n.replace_key = e.replace_key AND n.id > e.id AND :unindexed(n.kind) = e.kind
+               AND (n.payload <> e.payload OR bounds.has_finished_steps) AND coalesce(n.tenant = e.tenant, true)
              ORDER BY n.id DESC LIMIT 1)
             UNION ALL
             SELECT n.id FROM :"schema".open_jobs AS n
-            WHERE n.state = 'leased' AND n.replace_key = e.replace_key AND n.id > e.id
-              AND :unindexed(n.kind) = e.kind AND n.payload <> e.payload AND coalesce(n.tenant = e.tenant, true)
+            WHERE n.replace_key = e.replace_key AND n.id > e.id AND :unindexed(n.kind) = e.kind
+              AND (n.payload <> e.payload OR bounds.has_finished_steps) AND coalesce(n.tenant = e.tenant, true)
         ) AS newer
         WHERE e.replace_key IS NOT NULL ORDER BY newer.id DESC LIMIT 1),
     'celery_group', substring(e.payload ->> '__sealed__' FROM '"group": "([^"]+)"'),
     'after', ARRAY(SELECT d.awaited_id FROM :"schema".dependencies AS d
                    WHERE d.job_id = e.id AND d.cancels AND d.state <> 'done'),
     'joins', joins.jobs,
-    'has_steps', bounds.has_steps,
+    'has_finished_steps', bounds.has_finished_steps,
     'steps', ARRAY(
         SELECT to_json(step) FROM (
             SELECT s.name, s.type, s.state, s.number, left(s.result, 0) AS result, s.error_class, s.started_at, s.ended_at,
@@ -61,7 +61,7 @@ CROSS JOIN LATERAL (
         FROM :"schema".dependencies AS d WHERE d.job_id = e.id AND d.final GROUP BY d.step) AS one
 ) AS joins
 CROSS JOIN LATERAL (
-    SELECT count(*) > 0 AS has_steps, max(s.after_turn) AS last_after_turn,
+    SELECT count(*) FILTER (WHERE s.state = 'done') > 0 AS has_finished_steps, max(s.after_turn) AS last_after_turn,
            min(s.after_turn) FILTER (WHERE s.abandoned OR s.name = CAST($2 AS text)) AS first_after_turn,
            min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting', 'cancelled') OR s.abandoned OR s.name = CAST($2 AS text)
                                     OR joins.jobs -> s.name IS NOT NULL) AS first_number
