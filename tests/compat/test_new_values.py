@@ -51,6 +51,14 @@ PROGRAM = """
         return saw(*await rota.current().join("join", [rota.JobId(job_id)]))
 
     @task
+    async def join_caught(job_id):
+        try:
+            await rota.current().join("join", [rota.JobId(job_id)])
+        except rota.JobCancelled:
+            return saw("raised")
+        return saw("returned")
+
+    @task
     async def wait():
         return saw(await rota.current().wait("go"))
 
@@ -165,6 +173,23 @@ def test_it_reads_no_new_result_of_a_step_or_of_another_job_but_its_client_does(
 
     burst(site, CURRENT)
     assert results(site, replay, report, join) == [("done", "step"), ("done", "member"), ("done", "child")]
+
+
+def test_a_join_does_what_the_release_that_began_it_does(site):
+    child = enqueue(site, "unserved")
+    old = enqueue(site, "join_caught", f'{{"job_id": "{child}"}}')
+    burst(site, LAST_RELEASE)
+    new = enqueue(site, "join_caught", f'{{"job_id": "{child}"}}')
+    burst(site, CURRENT)
+    site.run(f"app.sync.cancel('{child}')")
+    site.sql("UPDATE rota.open_jobs SET run_after = 'infinity' WHERE id = %s", old)
+
+    burst(site, LAST_RELEASE)
+    assert (seen_by_old_workers(site), open_jobs(site)) == (set(), [("queued", 1, 0)] * 2)
+
+    site.sql("UPDATE rota.open_jobs SET run_after = now()")
+    burst(site, CURRENT)
+    assert results(site, old, new) == [("done", "returned"), ("done", "raised")]
 
 
 def test_it_claims_no_job_that_has_a_new_signal_or_message(site):

@@ -119,7 +119,7 @@ async def order(ctx: rota.Context, number: int) -> dict:
     for index in range(PARTS):
         parts.append(await ctx.spawn(f"part-{index}", part, (number, index)))
         crash_point(number, "between spawns")
-    tokens |= received_parts(number, await ctx.join("parts", parts))
+    tokens |= received_parts(number, await ctx.join("parts", parts, check=False))
     crash_point(number, "after the join")
     if number % 4 == 0:
         await ctx.sleep("pause", 0.2)
@@ -147,7 +147,7 @@ def order_in_thread(ctx: rota.Context, number: int) -> dict:
 
     tokens = step_sync("reserve") | step_sync("price")
     parts = [ctx.spawn_sync(f"part-{index}", part, (number, index)) for index in range(PARTS)]
-    tokens |= received_parts(number, ctx.join_sync("parts", parts))
+    tokens |= received_parts(number, ctx.join_sync("parts", parts, check=False))
     if number % 4 == 0:
         ctx.sleep_sync("pause", 0.2)
     with ctx.connection() as conn:

@@ -85,6 +85,8 @@ class Step(Struct, frozen=True, gc=False):
         after_turn: The last turn that the handler had received when it made the call. See `is_unordered`.
         abandoned: Whether the handler has cancelled the call, and so never receives its outcome.
         notes: The notes on the result, or on those of a join; see `rota.queue.payloads.note`.
+        raises: Whether a join was begun with `check`. A call without that argument follows it.
+        rivals: The names of the steps whose end cancels a wait, which then refuses its signal.
         message_number: The place of the message that a receive has taken, among those that the job has been sent.
         missed_turn: No failure from this turn on had reached the branch that made the call. Only a retry reads it.
         arrival: Orders the signals, messages and ends of jobs in a store in memory, whose clock may stand still.
@@ -109,6 +111,8 @@ class Step(Struct, frozen=True, gc=False):
     after_turn: int | None = None
     abandoned: bool = False
     notes: str | None = None
+    raises: bool = False
+    rivals: list[str] | None = None
     message_number: int | None = None
     missed_turn: int | None = None
     arrival: int = 0
@@ -243,9 +247,10 @@ class Spawn(_Write, frozen=True, gc=False, tag=True):
 
 
 class Join(_Write, frozen=True, gc=False, tag=True):
-    """Starts waiting for jobs, or records that all of them have ended."""
+    """Starts waiting for jobs, or records that all of them have ended. The first write fixes its arguments."""
 
     jobs: tuple[JobId, ...]
+    raises: bool = False
 
 
 class Order(_Write, frozen=True, gc=False, tag=True):

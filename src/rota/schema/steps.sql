@@ -31,6 +31,9 @@ CREATE TABLE :"schema".steps (
     missed_turn     bigint,  -- no failure from this turn on had reached the branch that made the call
     end_reason      text,  -- of its last try, like tries.end_reason
     follows_failure boolean     NOT NULL DEFAULT false,  -- it was stored before its function ran: see begin_steps.sql
+    raises          boolean     NOT NULL DEFAULT false,  -- the join was begun with check, which a call without it follows
+    rivals          text[],  -- the steps whose end cancels this wait
+    closed_epoch    bigint,  -- the run that has cancelled this wait. Unlike `abandoned`, it does not bind a later run.
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor = 90, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 20000);
 -- The receives that a message can wake.
@@ -53,6 +56,7 @@ CREATE UNLOGGED TABLE :"schema".pending_signals (
     value               text,
     at                  timestamptz,  -- replaces the clock in tests
     notes               text,
+    sent_at             timestamptz,
     CONSTRAINT pending_signals_pkey PRIMARY KEY (job_id, name)
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000, vacuum_truncate = false);
 
@@ -234,6 +238,22 @@ BEGIN
     RETURN step;
 END
 $function$;
+
+-- Like write_join. Its first write also stores whether the join raises.
+CREATE FUNCTION :"schema".write_checked_join(
+    of_job uuid, of_epoch bigint, of_name text, of_number integer, jobs uuid[], of_raises boolean, clock timestamptz
+) RETURNS :"schema".steps LANGUAGE plpgsql SET enable_seqscan = off AS $$
+DECLARE
+    was_stored boolean := EXISTS (SELECT FROM :"schema".steps AS s
+                                  WHERE s.job_id = of_job AND s.name = of_name AND s.number IS NOT NULL);
+    step       :"schema".steps := :"schema".write_join(of_job, of_epoch, of_name, of_number, jobs, clock);
+BEGIN
+    IF of_raises AND NOT was_stored THEN
+        UPDATE :"schema".steps AS s SET raises = true WHERE s.job_id = of_job AND s.name = of_name RETURNING s.* INTO step;
+    END IF;
+    RETURN step;
+END
+$$;
 
 -- Records that a run is suspended at the steps `names`, a JSON array, and returns the time at which the first of them
 -- can continue. The caller has locked the job, and queues it with that time.

@@ -40,7 +40,8 @@ class Studio:
         async def film(ctx: rota.Context, payload: dict):
             await ctx.step(MARKUP, work, "probe")
             names = [f"part-{number}" for number in range(payload["parts"])]
-            await ctx.join("parts", [await ctx.spawn(name, "encode", {"name": name}) for name in names])
+            parts = [await ctx.spawn(name, "encode", {"name": name}) for name in names]
+            await ctx.join("parts", parts, check=False)
             await ctx.wait("approval")
             await ctx.step("publish", work, "publish")
 

@@ -71,7 +71,7 @@ async def order(trail, call):
 async def family(trail, call):
     ctx = rota.current()
     children = [await call(ctx.spawn(f"part-{cents}", render, cents)) for cents in (2, -1, 1)]
-    results = await call(ctx.join("parts", children))
+    results = await call(ctx.join("parts", children, check=False))
     return repr([type(one).__name__ if isinstance(one, Exception) else one for one in results])
 
 

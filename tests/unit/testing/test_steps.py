@@ -131,7 +131,8 @@ async def test_a_join_gets_results_and_failures_in_order(app, replay_steps):
     @app.job
     async def film(ctx, _payload):
         parts = await asyncio.gather(*(ctx.spawn(f"part-{number}", part, number) for number in range(3)))
-        return [type(one).__name__ if isinstance(one, Exception) else one for one in await ctx.join("parts", parts)]
+        results = await ctx.join("parts", parts, check=False)
+        return [type(one).__name__ if isinstance(one, Exception) else one for one in results]
 
     with in_memory(app, replay_steps=replay_steps) as queue:
         job = await app.enqueue(film)

@@ -165,7 +165,7 @@ def _add_returns(app: App, partner: str) -> None:
         await ctx.step("create-label", call_partner, f"{partner}/labels", order)
         await ctx.wait("parcel-received", timeout_s=14 * 86_400)
         items = [await ctx.spawn(f"inspect-{sku}", inspect_item, sku) for sku in returned.skus]
-        await ctx.join("inspections", items, check=True)
+        await ctx.join("inspections", items)
         await ctx.sleep("cool-off", 2)
         refund = await ctx.step("refund", call_partner, f"{partner}/refunds", order)
         await ctx.spawn("confirm", "send_email", Email(returned.email, "refund", order))

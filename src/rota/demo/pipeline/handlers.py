@@ -36,7 +36,7 @@ def make_app(settings: Settings, editor: Editor) -> App:
     async def pipeline(ctx: Context, source: Video) -> str | Cancelled:
         parts = await ctx.step("split", editor.split, source)
         children = [await ctx.spawn(f"part-{n}", encode_part, part) for n, part in enumerate(parts, start=1)]
-        encoded = await ctx.join("parts", children, check=True)
+        encoded = await ctx.join("parts", children)
         draft = await ctx.step("concat", editor.concat, encoded, source)
         approval = await ctx.wait(APPROVAL, timeout_s=24 * 3600, type=Approval)
         if approval is None:

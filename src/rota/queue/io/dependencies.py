@@ -37,7 +37,10 @@ async def write_joins(
 ) -> dict[int, Any]:
     """Starts or ends joins, which are in the order of their jobs' ids. The result is that of `write_spawns`."""
     jobs = [_array_text(write.jobs) for write in writes]
-    rows = await sql.fetch("write_joins.sql", **_step_columns(writes), joined=jobs, holder=holder, now=now)
+    raises = [write.raises for write in writes]
+    rows = await sql.fetch(
+        "write_joins.sql", **_step_columns(writes), joined=jobs, raises=raises, holder=holder, now=now
+    )
     return {row[0] - 1: row for row in rows}
 
 

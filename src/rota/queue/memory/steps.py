@@ -239,6 +239,7 @@ class MemorySteps:
             if unknown is not None:
                 return Rejected(f"there is no job {unknown}")
             self._dependencies.add(job_id, write.jobs)
+            step = structs.replace(step, raises=write.raises)
         jobs = write.jobs if is_new else [one.id for one in joins[write.name]]
         outcomes = self._dependencies.outcomes(job_id, jobs)
         joins[write.name] = outcomes

@@ -131,7 +131,7 @@ async def test_all_kinds_of_event_are_ordered_by_time(app, replay_steps, events,
 
         await asyncio.gather(
             note("sleep", ctx.sleep("close", close)),
-            note("join", ctx.join("join", [other])),
+            note("join", ctx.join("join", [other], check=False)),
             note("message", ctx.receive("message", "message")),
             note("signal", ctx.wait("signal")),
         )
@@ -181,7 +181,7 @@ async def test_the_end_of_its_jobs_decides_the_timeout_of_a_join(app, replay_ste
     async def flow(ctx):
         try:
             async with asyncio.timeout(10 if way == "asyncio" else None):
-                await ctx.join("join", [other], timeout_s=10 if way == "timeout_s" else None)
+                await ctx.join("join", [other], check=False, timeout_s=10 if way == "timeout_s" else None)
         except TimeoutError:
             return "late"
         return "ended"

@@ -252,7 +252,7 @@ class StepCalls:
         return self._call_step(name, lambda run, name, blocking: run.spawn(name, kind, adding, blocking=blocking))
 
     def join(
-        self, name: str, jobs: Jobs, *, check: bool = False, timeout_s: Duration | None = None, type: Any = None
+        self, name: str, jobs: Jobs, *, check: bool | None = None, timeout_s: Duration | None = None, type: Any = None
     ) -> Coroutine[Any, Any, list[Any]]:
         """Suspends the job until other jobs have ended: `films = await ctx.join("parts", children)`.
 
@@ -261,17 +261,18 @@ class StepCalls:
         Args:
             name: The step's name.
             jobs: Results of `spawn` or of an enqueue, or the ids of any jobs. Every run must pass the same.
-            check: Raises the first error instead of returning it. If the task does not catch it, the job fails.
+            check: Whether to raise if a job did not succeed. A new join does so by default, and a replay does what
+                the first run did. With False, a `JobFailed` or `JobCancelled` takes the place of that job's result.
             timeout_s: How long to wait, counted from the first run that gets here. The jobs keep running afterwards.
             type: The type of each result. The default is the return type of an `@app.task`, or of an `@app.job` that
                 was passed to `spawn`, if the result fits it. Other results arrive as they were returned.
 
         Returns:
-            The results, in the order of `jobs`. A `JobFailed` or `JobCancelled` takes the place of a job that did not
-            succeed. Every later run gets the same list.
+            The results, in the order of `jobs`. Every later run gets the same list.
 
         Raises:
-            JobEnded: With `check`, a job failed or was cancelled.
+            JobEnded: All jobs have ended, and this is the error of the first that failed, expired or was cancelled. If
+                the task does not catch it, the job fails without a retry.
             TimeoutError: The jobs did not end within `timeout_s`. Every later run gets the same.
             StepError: The name is in use, a job does not exist, or a result does not fit `type`.
         """
@@ -436,7 +437,7 @@ class StepCalls:
         return cast(Enqueued, self.spawn(name, kind, payload, **options))
 
     def join_sync(
-        self, name: str, jobs: Jobs, *, check: bool = False, timeout_s: Duration | None = None, type: Any = None
+        self, name: str, jobs: Jobs, *, check: bool | None = None, timeout_s: Duration | None = None, type: Any = None
     ) -> list[Any]:
         """`join` for a plain function, with the return type that a type checker needs there."""
         self._check_may_block(name, "join")
