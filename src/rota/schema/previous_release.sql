@@ -78,6 +78,15 @@ CREATE FUNCTION :"schema".is_new_value(notes text) RETURNS boolean LANGUAGE sql 
     SELECT (notes ~ '"is_new": ?true') IS TRUE
 $$;
 
+-- Whether a join raises an error that release 0.7.0 would return in its list. That counts as a new value.
+CREATE FUNCTION :"schema".join_raises(step :"schema".steps) RETURNS boolean
+    LANGUAGE plpgsql STABLE PARALLEL SAFE SET enable_seqscan = off AS $$
+BEGIN
+    RETURN step.raises AND EXISTS (SELECT FROM :"schema".dependencies AS d
+                                   WHERE d.job_id = step.job_id AND d.step = step.name AND d.state <> 'done');
+END
+$$;
+
 -- Whether a job has a new value: as its payload, its metadata, a step, a signal, a message, or the result of a job that
 -- it joins or of the batch that it follows (see followed_batch.sql). The low cost keeps the plans of claims as they are.
 CREATE FUNCTION :"schema".has_new_value(of_job uuid, created timestamptz, job_notes text, trace text) RETURNS boolean
@@ -85,6 +94,9 @@ CREATE FUNCTION :"schema".has_new_value(of_job uuid, created timestamptz, job_no
     SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
     IF :"schema".is_new_value(job_notes) OR :"schema".is_new_value(substring(trace, '"[$]notes":.*')) THEN
+        RETURN true;
+    END IF;
+    IF EXISTS (SELECT FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.raises AND :"schema".join_raises(s)) THEN
         RETURN true;
     END IF;
     RETURN EXISTS (
@@ -139,7 +151,8 @@ DECLARE
 BEGIN
     IF step.state = 'done' AND step.type = 'join' THEN
         is_new := EXISTS (SELECT FROM :"schema".dependencies AS d
-                          WHERE d.job_id = step.job_id AND d.step = step.name AND :"schema".is_new_value(d.result_notes));
+                          WHERE d.job_id = step.job_id AND d.step = step.name AND :"schema".is_new_value(d.result_notes))
+                  OR :"schema".join_raises(step);
     END IF;
     IF NOT is_new THEN
         RETURN :"schema".add_turns(step, of_turn, of_after_turn);

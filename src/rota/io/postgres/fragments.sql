@@ -132,7 +132,7 @@
 
 -- Those after due_in_s.
 :last_step_columns =
-    s.child_id, s.turn, s.after_turn, s.abandoned, s.result_notes
+    s.child_id, s.turn, s.after_turn, s.abandoned, s.result_notes, s.raises, s.rivals
 
 -- For each of these kinds, the range of run_after that a worker has to read, or null if it has nothing to read.
 :served_spans(kinds, queues, guests, due_by, now) =

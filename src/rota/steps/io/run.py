@@ -440,7 +440,7 @@ class StepRun:
         return Enqueued(step.child_id, created=step.result is None)
 
     async def join_within(
-        self, name: str, jobs: Any, result_type: Any, timeout_s: Any, *, check: bool, blocking: bool
+        self, name: str, jobs: Any, result_type: Any, timeout_s: Any, *, check: bool | None, blocking: bool
     ) -> list[Any]:
         """Implements `ctx.join` with a timeout, as a race against a sleep."""
         self.branches.unstarted.pop(name, None)
@@ -456,12 +456,12 @@ class StepRun:
             raise join_timed_out(name, seconds or 0.0)
         return list(results)
 
-    async def join(self, name: str, jobs: Any, result_type: Any, *, check: bool, blocking: bool) -> list[Any]:
+    async def join(self, name: str, jobs: Any, result_type: Any, *, check: bool | None, blocking: bool) -> list[Any]:
         """Implements `ctx.join`."""
         job = self.services.job
         ids = arguments.joined_ids(name, jobs, own_id=job.id)
         given = None if result_type is None else decoder_of(name, result_type, trusts=True)
-        write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)))
+        write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)), raises=check is None or bool(check))
         outcomes: list[Dependency] = []
         decoder_for = cache(result_decoder)
 
@@ -474,9 +474,15 @@ class StepRun:
                     return decoder_for(handler)(text)
             return self.services.decode_result(outcome.kind, text)
 
-        reception = Reception(lambda text: join_results(name, ids, outcomes, check=check, decode=partial(decode, text)))
+        def results(text: ReceivedJson) -> list[Any]:
+            return join_results(name, ids, outcomes, check=bool(check), decode=partial(decode, text))
+
+        reception = Reception(results)
 
         async def prepare(step: Step, replay: Replay) -> None:
+            nonlocal check
+            if check is None:
+                check = step.raises
             outcomes[:] = replay.joins.get(name) or await self.services.joined(name, blocking=blocking)
             await self._store_snapshot(step, reception, blocking=blocking)
 
