@@ -115,3 +115,40 @@ BEGIN
     RETURN QUERY SELECT unnest(retried);
 END
 $$;
+
+-- Jobs have left ended_jobs. A failed job outlives the newer versions that succeeded, so it stores the ID of one that is
+-- deleted. retry_facts.sql has the same conditions for the versions that still exist.
+-- A retry locks several versions in the order of their ids. The timeout makes sure that it wins a deadlock.
+CREATE FUNCTION :"schema".versions_follow() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET lock_timeout = '500ms' AS $$
+DECLARE
+    older record;
+    newer uuid;
+BEGIN
+    FOR older IN
+        SELECT e.* FROM (SELECT DISTINCT ON (d.replace_key) d.replace_key, d.id FROM deleted AS d
+                         WHERE d.replace_key IS NOT NULL ORDER BY d.replace_key, d.id DESC) AS newest
+        CROSS JOIN LATERAL (
+            SELECT e.id, e.kind, e.tenant, e.payload, e.replace_key,
+                   EXISTS (SELECT FROM :"schema".steps AS s
+                           WHERE s.job_id = e.id AND s.number IS NOT NULL AND s.state = 'done') AS has_finished_steps
+            FROM :"schema".ended_jobs AS e
+            WHERE e.replace_key = newest.replace_key AND e.id < newest.id AND :unindexed(e.state) <> 'done'
+              AND e.deleted_newer_id IS NULL OFFSET 0) AS e
+        ORDER BY e.id
+    LOOP
+        SELECT n.id INTO newer FROM deleted AS n
+        WHERE n.replace_key = older.replace_key AND n.id > older.id AND n.kind = older.kind
+          AND (n.payload <> older.payload OR older.has_finished_steps) AND coalesce(n.tenant = older.tenant, true)
+          AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = n.id) IS NULL
+        LIMIT 1;
+        IF FOUND THEN
+            UPDATE :"schema".ended_jobs AS e SET deleted_newer_id = newer WHERE e.id = older.id;
+        END IF;
+    END LOOP;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER versions_follow AFTER DELETE ON :"schema".ended_jobs REFERENCING OLD TABLE AS deleted
+    FOR EACH STATEMENT EXECUTE FUNCTION :"schema".versions_follow();

@@ -105,7 +105,7 @@ $function$;
 CREATE TRIGGER rollup_insert AFTER INSERT ON :"schema".ended_jobs FOR EACH ROW
     WHEN (NEW.finished_at < to_timestamp(pg_sequence_last_value(':"schema".rollup_watermark')))
     EXECUTE FUNCTION :"schema".note_changed_job();
--- Only updates by hand get here.
+-- Only versions_follow and updates by hand get here.
 CREATE TRIGGER rollup_update AFTER UPDATE ON :"schema".ended_jobs FOR EACH ROW
     WHEN (least(OLD.finished_at, NEW.finished_at) < to_timestamp(pg_sequence_last_value(':"schema".rollup_watermark')))
     EXECUTE FUNCTION :"schema".note_changed_job();

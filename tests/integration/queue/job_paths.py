@@ -27,7 +27,7 @@ ONLY_OPEN = {
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
     "redeliveries", "needs",
 }  # fmt: skip
-ONLY_ENDED = {"finished_at", "result", "result_notes", "runs_until", "ended_with_dependency"}
+ONLY_ENDED = {"finished_at", "result", "result_notes", "runs_until", "ended_with_dependency", "deleted_newer_id"}
 SET_BY_RETRIES = {"state", "run_after", "tries"}
 
 

@@ -25,6 +25,8 @@ SELECT CAST(json_strip_nulls(json_build_object(
             SELECT n.id FROM :"schema".open_jobs AS n
             WHERE n.replace_key = e.replace_key AND n.id > e.id AND :unindexed(n.kind) = e.kind
               AND (n.payload <> e.payload OR bounds.has_finished_steps) AND coalesce(n.tenant = e.tenant, true)
+            UNION ALL
+            SELECT e.deleted_newer_id WHERE e.deleted_newer_id IS NOT NULL
         ) AS newer
         WHERE e.replace_key IS NOT NULL ORDER BY newer.id DESC LIMIT 1),
     'celery_group', substring(e.payload ->> '__sealed__' FROM '"group": "([^"]+)"'),
@@ -45,11 +47,12 @@ SELECT CAST(json_strip_nulls(json_build_object(
 FROM unnest(CAST(CAST($1 AS text[]) AS uuid[])) AS given(id)
 CROSS JOIN LATERAL (
     SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, progress, progress_step, again_progress,
-           dedupe_key, dedupe_scope, order_key, replace_key, finished_at, ended_with_dependency, expires_at, expires_s
+           dedupe_key, dedupe_scope, order_key, replace_key, finished_at, ended_with_dependency, expires_at, expires_s,
+           deleted_newer_id
     FROM (:job_by_id(ended_jobs, given.id)) AS j
     UNION ALL
     SELECT id, kind, state, place, tenant, payload, lease_epoch, run_after, progress, progress_step, again_progress,
-           dedupe_key, dedupe_scope, order_key, NULL, NULL, false, NULL, NULL
+           dedupe_key, dedupe_scope, order_key, NULL, NULL, false, NULL, NULL, NULL
     FROM :"schema".open_jobs AS j WHERE j.id = given.id
     LIMIT 1
 ) AS e
