@@ -244,7 +244,7 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 --   rollup_insert, rollup_update, rollup_delete, rollup_truncate     Correct the statistics that have already been counted.
 --   jobs_deleted, steps_follow, messages_follow, streams_follow,     Delete or reopen what belongs to a job that is deleted
 --   update_dependencies, blocking_job_removed, pass_run_removed,     or retried.
---   job_rows_follow
+--   job_rows_follow, versions_follow
 CREATE TABLE :"schema".ended_jobs (
     id              uuid        NOT NULL,
     run_after       timestamptz NOT NULL,
@@ -292,6 +292,7 @@ CREATE TABLE :"schema".ended_jobs (
     expires_at      timestamptz,
     expires_s       double precision,
     again_progress  jsonb,
+    deleted_newer_id uuid,  -- a newer job with its replace_key that has been deleted
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id)
 ) WITH (
     -- Rows are never updated; what retention removes is vacuumed by volume, not by a share of a long history.
