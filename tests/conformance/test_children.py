@@ -3,7 +3,7 @@
 import pytest
 
 from rota.model.lease import Lease
-from rota.queue.job import NewJob, Outcome, State, forever_key, open_key, queued_key
+from rota.queue.job import NewJob, Outcome, State, open_key, queued_key
 from rota.queue.steps import NEVER, Dependency, Join, Rejected, Sleep, Spawn, StepState, StepType, Succeeded
 from tests.conformance.endings import ENDINGS, end
 from tests.conformance.queues import UNKNOWN_ID, Queue
@@ -192,15 +192,6 @@ async def test_a_spawn_with_a_held_key_gives_the_existing_job(queue: Queue) -> N
     queue.advance(10)
     await queue.prune(keep_s=1)
     assert await join(queue, lease, [existing]) is StepState.DONE
-
-
-async def test_a_spawn_with_the_forever_key_of_a_pruned_job_cannot_be_joined(queue: Queue) -> None:
-    lease, pruned = await started(queue), await queue.add("a", dedupe=forever_key("k"))
-    await end(queue, pruned)
-    queue.advance(10)
-    await queue.prune(keep_s=1)
-    assert (await write(queue, Spawn(lease, "a", 1, NewJob("a", dedupe=forever_key("k"))))).child_id == pruned
-    assert await write(queue, Join(lease, "all", 2, (pruned,))) == Rejected(f"there is no job {pruned}")
 
 
 async def test_a_child_that_is_cancelled_by_its_dependency_ends_the_join(queue: Queue) -> None:

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from itertools import chain
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
@@ -46,13 +47,28 @@ class ReferenceJobs(MemoryJobs):
             if (row.state is State.FAILED) == rule.failed
             and (row.kind not in rule.others if rule.kind is None else row.kind == rule.kind)
             and not self._batches.keeps_jobs(row.batch_id)
+            and not self._rows.find(self._dependencies.root_causes.get(row.id))
             and not (row.order_key in blocked and self._rows.blocks_key(row))
         ][:limit]
         for row in old:
             del self._rows.ended[row.id]
+        for row in old:
+            self._keep_facts(row)
             self._history.delete_job(row.id)
             self._steps.delete_job(row.id)
         return Pruned(len(old), before, more=bool(unseen))
+
+    def _keep_facts(self, row: JobRow) -> None:
+        """Keeps what others may still ask of a deleted job, like the SQL function `keep_facts_of_deleted_jobs`."""
+        throttled, _ = self._enqueuer.throttled.get(row.dedupe_key, (None, None))
+        if row.id in (self._rows.forever.get(row.dedupe_key), throttled):
+            error = "The job has been deleted, together with its error"
+            self._dependencies.key_outcomes[row.id] = replace(row, last_error=error)
+        awaited = self._dependencies.cancelled_by(row.id)
+        if row.state is State.FAILED:
+            awaited += chain.from_iterable(self._steps.failed_joins(row.id).values())
+        for job_id in filter(self._rows.find, awaited):
+            self._dependencies.deleted_dependents.setdefault(job_id, {})[row.id] = row
 
     def stopped(
         self, stops: Iterable[OverlapReport], *, holder: Holder, now: datetime | None = None

@@ -5,7 +5,7 @@ from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
-from rota.errors import EnqueueError
+from rota.errors import BatchNotFound, EnqueueError
 from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.validation import is_number
 from rota.queue.job import State
@@ -22,7 +22,7 @@ class BatchResult(Record, frozen=True):
     """One job of a batch, as `app.batch_results` and `ctx.batch_results` return it.
 
     Attributes:
-        id: The job's ID.
+        id: The job's ID. For a job whose key was held, it is the ID of the placeholder that has waited for the holder.
         kind: The name of its task.
         state: Its state. Only a job that is `done` has a result.
         result: The return value: for a task of this app as its annotated type, and otherwise as JSON values.
@@ -43,11 +43,26 @@ class FollowedBatch(Struct, frozen=True):
     jobs: int
 
 
+class BatchSize(Struct, frozen=True):
+    """How many jobs a batch should have, and how many of them exist."""
+
+    jobs: int
+    stored: int
+
+
 class BatchReader(Protocol):
     """Reads the jobs of batches."""
 
     def followed_by(self, job_id: JobId) -> Awaitable[FollowedBatch | None]:
         """Returns the batch whose follow-up this open job is, if there is one."""
+        ...
+
+    def size(self, batch_id: BatchId) -> Awaitable[BatchSize | None]:
+        """Counts the jobs of a batch, if it exists."""
+        ...
+
+    def polled(self, batch_id: BatchId, job_id: JobId) -> Awaitable[None]:
+        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
         ...
 
     def job_ids(self, batch_id: BatchId, *, after: JobId | None, limit: int | None) -> Awaitable[list[JobId]]:
@@ -65,6 +80,17 @@ def batch_result(
     """Builds a result from a job's stored columns. The error of a try that was retried is left out."""
     error = last_error if state in (State.FAILED, State.CANCELLED, State.EXPIRED) else None
     return BatchResult(job_id, kind, state, None if result is None else decode(kind, result), error)
+
+
+def check_complete(batch_id: BatchId, size: BatchSize | None) -> None:
+    """Raises `BatchNotFound` unless the batch and all of its jobs exist."""
+    if size is None:
+        raise BatchNotFound(f"There is no batch {batch_id}. It may have ended longer ago than its retention.")
+    if size.stored < size.jobs:
+        raise BatchNotFound(
+            f"The results of batch {batch_id} are incomplete: {size.jobs - size.stored:,} of its {size.jobs:,} "
+            "jobs have been deleted. Read them sooner, or keep the jobs longer with keep_s."
+        )
 
 
 def check_limit(limit: Any) -> None:

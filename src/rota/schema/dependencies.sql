@@ -26,6 +26,8 @@ CREATE TABLE :"schema".dependencies (
     result       jsonb,
     other_tenant boolean     NOT NULL DEFAULT false,
     result_notes text,
+    -- Only for a placeholder (batches.sql): the repetitions of its holder. `final` says that it has stopped waiting.
+    batch_repeats integer,
     CONSTRAINT dependencies_pkey PRIMARY KEY (job_id, step, position)
 ) WITH (autovacuum_vacuum_scale_factor = 0.05, autovacuum_vacuum_threshold = 2000);
 -- NOT VALID matches an upgraded table.
@@ -166,7 +168,7 @@ END
 $function$;
 
 -- Completes a new row with the kind of the awaited job, and its outcome if it has ended. For a job that has been
--- deleted, another row of the same dependent may still have them, or the new row itself.
+-- deleted, another row of the same dependent may still have them, or its key, or the new row itself.
 CREATE FUNCTION :"schema".fill_dependency() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $function$
@@ -183,7 +185,12 @@ BEGIN
         ORDER BY d.final LIMIT 1;
     END IF;
     IF NOT FOUND THEN
-        -- The forever key of a deleted job can give a spawn its id. Only a join of that job is an error.
+        SELECT k.kind, k.state, k.error, k.result, k.result_notes, k.tenant IS NOT NULL AND k.tenant IS DISTINCT FROM
+                   (SELECT o.tenant FROM :"schema".open_jobs AS o WHERE o.id = NEW.job_id) AS other_tenant
+        INTO awaited FROM :"schema".key_outcome(NEW.awaited_id) AS k;
+    END IF;
+    IF NOT FOUND THEN
+        -- A key can give a spawn the id of a job whose outcome is lost. Only a join of that job is an error.
         IF NEW.type = 'spawn' THEN
             RETURN NULL;
         ELSIF NEW.state IS NOT NULL THEN
@@ -272,8 +279,11 @@ BEGIN
         RETURN NULL;
     END IF;
 
-    -- A retried job does its own work.
-    DELETE FROM :"schema".dependencies AS d WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0;
+    -- A retried job does its own work, but a placeholder waits for its holder again.
+    DELETE FROM :"schema".dependencies AS d
+    WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NULL;
+    UPDATE :"schema".dependencies AS d SET state = NULL, error = NULL, final = false, batch_repeats = 0
+    WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0 AND d.final;
 
     -- The next outcome of a retried job replaces the last one, unless a dependent has already acted on that.
     WITH reopened AS (
@@ -350,7 +360,10 @@ BEGIN
                CASE WHEN j.state IS NULL THEN 'The job was deleted'
                     WHEN j.state <> 'done' THEN j.last_error END AS error
         FROM unnest(ended_ids) AS given(id) LEFT JOIN LATERAL (
-            SELECT j.state, j.result, j.result_notes, j.last_error FROM :"schema".jobs AS j WHERE j.id = given.id LIMIT 1
+            SELECT j.state, j.result, j.result_notes, j.last_error FROM :"schema".jobs AS j WHERE j.id = given.id
+            UNION ALL
+            SELECT k.state, k.result, k.result_notes, k.error FROM :"schema".key_outcome(given.id) AS k
+            LIMIT 1
         ) AS j ON true
     ), copied AS (
         UPDATE :"schema".dependencies AS d
@@ -428,24 +441,26 @@ BEGIN
     IF held = '{}' THEN
         RETURN;
     END IF;
+    held := :"schema".end_placeholders(held, at);
     PERFORM :"schema".end_with_duplicates(held, at);
     WITH failed AS MATERIALIZED (
         SELECT given.id, format('It was to run after %s, which ended as %s',
                                 CASE WHEN d.other_tenant THEN 'a job of another tenant'
-                                     ELSE format('job %s (%s)', d.awaited_id, d.kind) END, d.state) AS reason
+                                     ELSE format('job %s (%s)', d.awaited_id, d.kind) END, d.state) AS reason,
+               coalesce((SELECT e.root_cause_id FROM :"schema".ended_jobs AS e WHERE e.id = d.awaited_id), d.awaited_id) AS root
         FROM unnest(held) AS given(id) CROSS JOIN LATERAL (
             SELECT d.awaited_id, d.kind, d.state, d.other_tenant FROM :"schema".dependencies AS d
             WHERE d.job_id = given.id AND d.cancels AND d.state <> 'done' ORDER BY d.position LIMIT 1
         ) AS d
     ), ended AS (
         DELETE FROM :"schema".open_jobs AS o USING failed WHERE o.id BETWEEN failed.id AND failed.id
-        RETURNING o.*, failed.reason
+        RETURNING o.*, failed.reason, failed.root
     ), kept AS (
         INSERT INTO :"schema".ended_jobs
             (state, finished_at, run_after, last_error, ended_with_dependency, expires_at, expires_s, payload_notes, replace_key,
-             id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name}))
+             root_cause_id, id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name}))
         SELECT 'cancelled', coalesce(at, greatest(now(), created_at)), own_run_after, reason, true, expires_at, expires_s,
-               payload_notes, replace_key,
+               payload_notes, replace_key, root,
                id, created_at, lease_epoch, tries, kind, place, payload, batch_id, tenant_from, baggage, :each_kept({name})
         FROM ended
     ), started AS (

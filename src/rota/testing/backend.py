@@ -20,6 +20,7 @@ from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
 from rota.queue.history.tries import Try
+from rota.queue.io.batch_results import calling_job
 from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, Scope, State
 from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.memory.store import MemoryStore
@@ -177,8 +178,7 @@ class MemoryBackend:
         self._batches += 1
         batch_id = BatchId(UUID(int=self._batches))
         added = self._store.enqueue_many([structs.replace(job, batch_id=batch_id) for job in jobs])
-        created = sum(answer.created for answer in added)
-        self._store.begin_batch(batch_id, jobs=created, then=then)
+        self._store.begin_batch(batch_id, jobs=len(added), then=then, created_by=calling_job())
         self._store.close_batches([batch_id])
         return EnqueuedBatch(batch_id, added)
 

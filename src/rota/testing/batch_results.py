@@ -3,8 +3,9 @@
 from collections import ChainMap
 from collections.abc import Sequence
 
+from rota.errors import BatchNotFound
 from rota.model.ids import BatchId, JobId
-from rota.queue.batch_results import BatchResult, DecodeResult, FollowedBatch, batch_result
+from rota.queue.batch_results import BatchResult, BatchSize, DecodeResult, FollowedBatch, batch_result
 from rota.queue.memory.store import MemoryStore
 from rota.queue.payloads.noted import noted
 
@@ -23,6 +24,19 @@ class MemoryBatchReader:
             return None
         return FollowedBatch(batch.id, batch.done + batch.failed + batch.cancelled + batch.expired)
 
+    async def size(self, batch_id: BatchId) -> BatchSize | None:
+        """Counts the jobs of a batch, if it exists."""
+        try:
+            batch = self._store.batch(batch_id)
+        except BatchNotFound:
+            return None
+        jobs = max(batch.jobs, batch.done + batch.failed + batch.cancelled + batch.expired)
+        return BatchSize(jobs, stored=sum(row.batch_id == batch_id for row in self._jobs.values()))
+
+    async def polled(self, batch_id: BatchId, job_id: JobId) -> None:
+        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
+        self._store.batch_polled(batch_id, job_id)
+
     async def job_ids(self, batch_id: BatchId, *, after: JobId | None, limit: int | None) -> list[JobId]:
         """Returns the IDs of the first `limit` jobs of a batch that were added after the job `after`."""
         members = (row.id for row in self._jobs.values() if row.batch_id == batch_id)
@@ -34,7 +48,7 @@ class MemoryBatchReader:
         return [
             batch_result(
                 row.id,
-                row.kind,
+                self._store.kind_of_result(row),
                 row.state,
                 row.result and noted(row.result, row._result_notes),
                 row.last_error,

@@ -35,6 +35,7 @@ class History:
         self.oracle, self.callers = Oracle(queue), Callers(self.random)
         self.running = {}
         self.joins = {}
+        self.holders = []  # The jobs for which batches have placeholders, in order.
         self.log = []
         # Triggers read the real clock, and rate limits have slices.
         queue.now = queue.at(7200).replace(minute=0, second=0, microsecond=0)
@@ -63,7 +64,13 @@ class History:
         return await self.queue.call(name, *args, now=self.queue.now, **options)
 
     async def observe(self):
-        self.oracle.observe([row for row in await self.queue.rows() if row.kind in KINDS])
+        rows = [row for row in await self.queue.rows() if row.kind in KINDS]
+        placeholders = [row for row in rows if row.batch_id and row.id not in self.oracle.jobs]
+        self.oracle.observe([row for row in rows if row not in placeholders])
+        for row, holder in zip(sorted(placeholders, key=lambda row: row.id), self.holders, strict=True):
+            assert row.lease_epoch == 0, f"the placeholder for {holder} has run"
+            assert row.state in ENDED or holder.state not in ENDED, f"a batch still waits for {holder}"
+            self.oracle.check_outcome(holder, row)
         for job_id, answer in (await self.queue.results(*self.oracle.jobs)).items():
             self.oracle.check_outcome(self.oracle.jobs[job_id], answer)
         for parent, job in list(self.joins.items()):
@@ -103,6 +110,8 @@ class History:
         for call, result in zip(calls, results, strict=True):
             self.note("enqueue", call.number, call.kind, call.options, result.id, result.created)
             self.oracle.enqueued(call, result)
+            if jobs[0].batch_id and not result.created:
+                self.holders.append(self.oracle.jobs[result.id])
 
     async def join(self):
         if (job := self.pick(*State)) and "default" not in {name for _, name in self.oracle.paused}:

@@ -98,11 +98,13 @@ async def test_batch_is_part_of_the_callers_transaction(bench: Bench) -> None:
     assert (await bench.app.batch_status(added.id)).open == 3
 
 
-async def test_batch_of_duplicates_gets_its_follow_up_at_once(bench: Bench) -> None:
-    held = await bench.app.enqueue("work", dedupe=rota.open_key("k"))
-    added = await bench.app.enqueue_batch([bench.app.new("work", dedupe=rota.open_key("k"))], then=("report", {}))
+async def test_batch_of_ended_duplicates_gets_its_follow_up_at_once(bench: Bench) -> None:
+    held = await bench.app.enqueue("work", dedupe=rota.forever_key("k"))
+    await bench.app.cancel(held.id)
+    added = await bench.app.enqueue_batch([bench.app.new("work", dedupe=rota.forever_key("k"))], then=("report", {}))
     assert added.jobs == [rota.Enqueued(held.id, created=False)]
-    assert (await bench.app.batch_status(added.id)).jobs == 0
+    status = await bench.app.batch_status(added.id)
+    assert (status.jobs, status.cancelled) == (1, 1)
     assert await follow_ups(bench) == 1
 
 

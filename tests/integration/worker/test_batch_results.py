@@ -114,7 +114,8 @@ async def test_a_follow_up_never_gets_part_of_the_results(bench):
     await drain(app, timeout_s=120)
     with pytest.raises(rota.JobFailed, match="incomplete: 1 of its 2 jobs"):
         await follow_up_result(app, batch)
-    assert [one.id for one in await app.batch_results(batch.id)] == [batch.jobs[1].id]
+    with pytest.raises(rota.BatchNotFound, match="incomplete: 1 of its 2 jobs"):
+        await app.batch_results(batch.id)
 
 
 async def test_a_coroutine_cannot_block_on_the_results():

@@ -24,6 +24,7 @@ RELATED: Final = {
     "batches": "r.id = {job}.batch_id OR r.ended_at = {job}.created_at AND r.then_id = {job}.id",
     "standby_enqueues": "r.job_id = {job}.id",
     "dependencies": "r.job_id = {job}.id",
+    "deleted_dependents": "r.awaited_id = {job}.id",
     "rejected_values": "r.job_id = {job}.id",
     "cancelled_parents": "r.job_id = {job}.id",
 }

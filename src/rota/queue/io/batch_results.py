@@ -3,8 +3,18 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
+from rota.io.logs.records import CURRENT_JOB
 from rota.model.ids import BatchId, JobId
-from rota.queue.batch_results import BatchReader, BatchResult, DecodeResult, FollowedBatch, batch_result, pages_of
+from rota.queue.batch_results import (
+    BatchReader,
+    BatchResult,
+    BatchSize,
+    DecodeResult,
+    FollowedBatch,
+    batch_result,
+    check_complete,
+    pages_of,
+)
 from rota.queue.io.rows import result_from_row
 from rota.queue.job import State
 
@@ -23,6 +33,15 @@ class SqlBatchReader:
         """Returns the batch whose follow-up this open job is, if there is one."""
         rows = await self._fetch("followed_batch.sql", job_id)
         return FollowedBatch(**rows[0]) if rows else None
+
+    async def size(self, batch_id: BatchId) -> BatchSize | None:
+        """Counts the jobs of a batch, if it exists."""
+        rows = await self._fetch("batch_size.sql", batch_id)
+        return BatchSize(**rows[0]) if rows else None
+
+    async def polled(self, batch_id: BatchId, job_id: JobId) -> None:
+        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
+        await self._fetch("poll_batch.sql", batch_id, job_id)
 
     async def job_ids(self, batch_id: BatchId, *, after: JobId | None, limit: int | None) -> list[JobId]:
         """Returns the IDs of the first `limit` jobs of a batch that were added after the job `after`."""
@@ -46,6 +65,27 @@ class SqlBatchReader:
 async def read_results(
     reader: BatchReader, batch_id: BatchId, *, after: JobId | None, limit: int | None, decode: DecodeResult
 ) -> list[BatchResult]:
-    """Returns the results of the jobs that `BatchReader.job_ids` selects."""
+    """Returns the results of the jobs that `BatchReader.job_ids` selects.
+
+    Raises:
+        BatchNotFound: The batch or one of its jobs does not exist.
+    """
+    await note_poll(reader, batch_id)
     ids = await reader.job_ids(batch_id, after=after, limit=limit)
-    return [result for page in pages_of(ids) for result in await reader.results(page, decode)]
+    results = [result for page in pages_of(ids) for result in await reader.results(page, decode)]
+    # Last, so that it also notices a job that was deleted meanwhile.
+    check_complete(batch_id, await reader.size(batch_id))
+    return results
+
+
+async def note_poll(reader: BatchReader, batch_id: BatchId) -> None:
+    """Records that the caller reads a batch, if it is a job."""
+    job_id = calling_job()
+    if job_id is not None:
+        await reader.polled(batch_id, job_id)
+
+
+def calling_job() -> JobId | None:
+    """Returns the job whose task is the caller, if any."""
+    job = CURRENT_JOB.get()
+    return None if job is None else JobId(job.id)

@@ -167,9 +167,11 @@ def are_bare_successes(finishes: Iterable[Finish]) -> bool:
     return not [finish for finish in finishes if finish.lease.epoch != 1 or finish != Finish(finish.lease, done)]
 
 
-def one_batch(batch_id: BatchId, *, jobs: int, then: NewJob | None, now: datetime | None = None) -> tuple[Any, ...]:
+def one_batch(
+    batch_id: BatchId, *, jobs: int, then: NewJob | None, created_by: JobId | None = None, now: datetime | None = None
+) -> tuple[Any, ...]:
     """Returns the parameters of begin_batch.sql."""
-    return str(batch_id), jobs, then and _as_json(then), then and then.payload, now
+    return str(batch_id), jobs, then and _as_json(then), then and then.payload, now, created_by and str(created_by)
 
 
 def null_if_all(values: list[Any], default: Any) -> list[Any] | None:

@@ -13,11 +13,13 @@ from msgspec import structs
 
 from rota.errors import BatchNotFound
 from rota.model.ids import BatchId, JobId
-from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
+from rota.queue.job import ENDED, BatchStatus, Finish, JobRow, NewJob, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
+from rota.queue.placeholders import REPEATS, WAITS_FOR_BATCH, repeats_max
+from rota.queue.steps import StepState, StepType
 
 
 class MemoryBatches:
@@ -32,8 +34,18 @@ class MemoryBatches:
         self._steps = steps
         self._batches: dict[BatchId, BatchStatus] = {}
         self._follow_ups: dict[BatchId, NewJob | None] = {}
+        self._creators: dict[BatchId, JobId] = {}
+        self._polled: set[BatchId] = set()
 
-    def begin_batch(self, batch_id: BatchId, *, jobs: int, then: NewJob | None, now: datetime | None = None) -> None:
+    def begin_batch(
+        self,
+        batch_id: BatchId,
+        *,
+        jobs: int,
+        then: NewJob | None,
+        created_by: JobId | None = None,
+        now: datetime | None = None,
+    ) -> None:
         """Creates a batch. Its jobs refer to it by their `batch_id`."""
         then_kind = None if then is None else then.kind
         self._batches[batch_id] = BatchStatus(
@@ -50,6 +62,8 @@ class MemoryBatches:
             then_id=None,
         )
         self._follow_ups[batch_id] = then
+        if created_by is not None:
+            self._creators[batch_id] = created_by
 
     def close_batches(
         self, ids: Iterable[BatchId] | None = None, *, limit: int = 100, now: datetime | None = None
@@ -109,6 +123,75 @@ class MemoryBatches:
             return None
         return next((batch for batch in self._batches.values() if batch.then_id == job_id), None)
 
+    def holder_repeats(self, row: JobRow, finish: Finish, at: datetime) -> None:
+        """Counts a `rota.Again` for each placeholder that waits for this job, also through further duplicates."""
+        progress = finish.progress or row.progress
+        has_changed = _differs(finish.payload or row.payload, row.payload)
+        has_changed |= _differs(progress, self._rows.again_progress.get(row.id))
+        limit = repeats_max(pause_s=finish.wait_s, has_changed=has_changed)
+        waiting = [row.id]
+        for job_id in waiting:  # The list grows by the jobs that have left their work to one in it.
+            waiting += [first for first, duplicate in self._rows.stand_ins.items() if duplicate == job_id]
+        for job_id in waiting:
+            placeholder = self._dependencies.placeholders.get(job_id)
+            if placeholder is not None:
+                placeholder.repeats += 1
+                if placeholder.repeats >= limit:
+                    self._fail_placeholder(job_id, REPEATS, at)
+
+    def polled(self, batch_id: BatchId, job_id: JobId) -> None:
+        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
+        if self._creators.get(batch_id) == job_id:
+            self._polled.add(batch_id)
+            self.break_cycles(job_id, self._rows.clock())
+
+    def break_cycles(self, job_id: JobId, at: datetime) -> None:
+        """A job has begun to wait. Fails the placeholders that wait for the creator of their batch, and it for them."""
+        if not self._dependencies.placeholders:
+            return
+        for batch_id in sorted({row.batch_id for row in self._waiting_for(job_id) if row.batch_id}):
+            for row in self._waiting_for(self._waiting_creator(batch_id)):
+                if row.batch_id == batch_id and row.id in self._dependencies.placeholders:
+                    self._fail_placeholder(row.id, WAITS_FOR_BATCH, at)
+
+    def _waiting_creator(self, batch_id: BatchId | None) -> JobId | None:
+        """Returns the job that has added an open batch, if it has polled it, or waits for a signal or a message."""
+        if batch_id not in self._creators or self._batches[batch_id].ended_at is not None:
+            return None
+        creator = self._creators[batch_id]
+        names = self._steps.waits_for(creator)
+        waits = {
+            step.type
+            for step in self._steps.load(creator).steps
+            if step.name in names and step.state is StepState.WAITING
+        }
+        if batch_id in self._polled or waits & {StepType.WAIT, StepType.RECEIVE}:
+            return creator
+        return None
+
+    def _waiting_for(self, job_id: JobId | None) -> list[JobRow]:
+        """Returns a job and the open jobs that wait for it, through dependencies and batches that they have added."""
+        found: dict[JobId, JobRow] = {}
+        unseen = [job_id]
+        while unseen:
+            next_id = unseen.pop()
+            if next_id in self._rows.open and next_id not in found:
+                row = found[next_id] = self._rows.open[next_id]
+                unseen += [other for other in self._dependencies.dependents(row.id) if self._waits_for(other, row.id)]
+                unseen.append(self._waiting_creator(row.batch_id))
+        return list(found.values())
+
+    def _waits_for(self, job_id: JobId, awaited: JobId) -> bool:
+        if job_id in self._dependencies.held:
+            return any(one.id == awaited for one in self._dependencies.after(job_id))
+        joins = (self._steps.dependencies(job_id, name) for name in self._steps.waits_for(job_id))
+        return any(one.id == awaited for joined in joins for one in joined)
+
+    def _fail_placeholder(self, job_id: JobId, cause: str, at: datetime) -> None:
+        failed = self._dependencies.fail_placeholder(job_id, cause, at)
+        if failed is not None:
+            self.job_ended(failed, at)
+
     def end_job(self, row: JobRow, state: State, at: datetime, **changes: Any) -> None:
         """Moves a job to a final state, resolves its dependents, and closes its batch if it was the last open job."""
         row = self._rows.write(row, state=state, finished_at=at, lease_until=None, cancel_asked_at=None, **changes)
@@ -127,3 +210,7 @@ class MemoryBatches:
                     ended.append(settled)
             if row.batch_id is not None:
                 self.close_batches([row.batch_id], now=at)
+
+
+def _differs(one: str | None, other: str | None) -> bool:
+    return bool(json.loads(one or "null") != json.loads(other or "null"))

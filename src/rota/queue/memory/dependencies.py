@@ -12,7 +12,9 @@ from msgspec import structs
 
 from rota.model.ids import JobId
 from rota.queue.job import ENDED, JobRow, NewJob, OnDuplicate, State
+from rota.queue.memory.placeholders import Placeholder, end_placeholder
 from rota.queue.memory.rows import MemoryRows
+from rota.queue.placeholders import stopped_waiting
 from rota.queue.steps import NEVER, Dependency
 
 
@@ -21,6 +23,10 @@ class MemoryDependencies:
 
     Attributes:
         held: For each job that is held back, the `run_after` that it gets when its `after` is complete.
+        placeholders: The jobs through which batches wait for the holders of keys.
+        root_causes: For each job that has ended with a dependency, the job whose failure began that.
+        key_outcomes: The deleted jobs whose keys still give their ids to duplicates.
+        deleted_dependents: For each job, the deleted jobs that had ended because of it.
     """
 
     def __init__(self, rows: MemoryRows) -> None:
@@ -32,6 +38,10 @@ class MemoryDependencies:
         self._after: dict[JobId, dict[JobId, bool]] = {}
         """The jobs of each `after`, and whether their failure cancels the dependent."""
         self.held: dict[JobId, datetime] = {}
+        self.placeholders: dict[JobId, Placeholder] = {}
+        self.root_causes: dict[JobId, JobId] = {}
+        self.key_outcomes: dict[JobId, JobRow] = {}
+        self.deleted_dependents: dict[JobId, dict[JobId, JobRow]] = {}
 
     # Copies of outcomes
 
@@ -39,19 +49,27 @@ class MemoryDependencies:
         """Returns the first of `jobs` that does not exist, and of whose outcome `dependent` has no copy."""
         copies = {} if dependent is None else self._copies.get(dependent, {})
         for job_id in jobs:
-            if job_id not in copies and self._rows.find(job_id) is None:
+            if job_id not in copies and self._find(job_id) is None:
                 return job_id
         return None
 
     def add(self, dependent: JobId, jobs: Iterable[JobId]) -> None:
         """Makes `dependent` receive the outcomes of `jobs`."""
         for job_id in jobs:
-            row = self._rows.find(job_id)
+            row = self._find(job_id)
             if row is not None:
                 self._copies.setdefault(dependent, {})[job_id] = self._outcome(row, dependent)
                 self._dependents.setdefault(job_id, set()).add(dependent)
                 if row.finished_at is not None:
                     self._ends.setdefault(dependent, {}).setdefault(job_id, (row.finished_at, 0))
+
+    def _find(self, job_id: JobId) -> JobRow | None:
+        """Returns a job, or what its key has kept of it."""
+        return self._rows.find(job_id) or self.key_outcomes.get(job_id)
+
+    def dependents(self, job_id: JobId) -> list[JobId]:
+        """Returns the jobs that receive the outcome of this one."""
+        return sorted(self._dependents.get(job_id, ()))
 
     def outcomes(self, dependent: JobId, jobs: Iterable[JobId]) -> list[Dependency]:
         """Returns the copies that `dependent` has of the outcomes of `jobs`."""
@@ -63,7 +81,7 @@ class MemoryDependencies:
 
     def copy_outcome(self, row: JobRow) -> list[JobId]:
         """Updates the copies of a job that has ended or was retried, and returns its dependents."""
-        dependents = sorted(self._dependents.get(row.id, ()))
+        dependents = self.dependents(row.id)
         for dependent in dependents:
             self._copies[dependent][row.id] = self._outcome(row, dependent)
             if row.finished_at is not None:
@@ -78,6 +96,49 @@ class MemoryDependencies:
         self._ends.pop(job_id, None)
         self._after.pop(job_id, None)
         self.held.pop(job_id, None)
+        self.placeholders.pop(job_id, None)
+        self.root_causes.pop(job_id, None)
+        self.deleted_dependents.pop(job_id, None)
+
+    # Placeholders
+
+    def hold_placeholder(self, job_id: JobId, holder: JobId, at: datetime) -> None:
+        """Makes a new job of a batch end as the holder of its key does, instead of running."""
+        self.placeholders[job_id] = Placeholder(holder)
+        if self._find(holder) is None:
+            error = f"Job {holder}, which holds its key, has been deleted, and its outcome is unknown"
+            self._copies[job_id] = {holder: Dependency(holder, self._rows.open[job_id].kind, State.FAILED, error=error)}
+        self._wait_for_holder(job_id)
+        self.settle(job_id, at)
+
+    def _wait_for_holder(self, job_id: JobId) -> None:
+        holder = self._rows.stand_ins[job_id] = self.placeholders[job_id].holder
+        self.add(job_id, [holder])
+        self.hold(job_id)
+
+    def fail_placeholder(self, job_id: JobId, cause: str, at: datetime) -> JobRow | None:
+        """Fails a placeholder whose wait may never end, and returns it unless it has ended before."""
+        row = self._rows.open.get(job_id)
+        if row is None:
+            return None
+        error = stopped_waiting(self._copies[job_id][self.placeholders[job_id].holder], cause)
+        self.placeholders[job_id].repeats = 0
+        due = self.held.pop(job_id)
+        return self._rows.write(row, state=State.FAILED, last_error=error, run_after=due, finished_at=at)
+
+    def _settle_placeholder(self, row: JobRow, at: datetime) -> JobRow | None:
+        outcome = self._copies[row.id][self.placeholders[row.id].holder]
+        if outcome.state is None:
+            return None
+        holder = self._find(outcome.id)
+        tenant = None if holder is None else holder.tenant
+        return end_placeholder(self._rows, row, outcome, tenant, due=self.held.pop(row.id), at=at)
+
+    def kind_of_result(self, row: JobRow) -> str:
+        """Returns a job's kind, and for a placeholder that is done, the kind of the job whose result it has."""
+        if row.state is State.DONE and row.id in self.placeholders:
+            return self._copies[row.id][self.placeholders[row.id].holder].kind
+        return row.kind
 
     # `after`
 
@@ -91,6 +152,12 @@ class MemoryDependencies:
         """Returns the jobs of a job's `after` that have ended without success, and so cancel it."""
         jobs = [other for other, cancels in self._after.get(job_id, {}).items() if cancels]
         return [one.id for one in self.outcomes(job_id, jobs) if one.state not in (None, State.DONE)]
+
+    def cancelled_by(self, job_id: JobId) -> list[JobId]:
+        """Returns the jobs whose `cancelled_with` includes this one."""
+        if job_id not in self._rows.dependents_deadlines:
+            return []
+        return [other for other, cancels in self._after[job_id].items() if cancels]
 
     def cancelled_with(self, job_id: JobId) -> list[JobId]:
         """Returns the jobs that Rota has cancelled because they were to run after this one."""
@@ -156,6 +223,8 @@ class MemoryDependencies:
         row = self._rows.open.get(job_id)
         if row is None or job_id not in self.held:
             return None
+        if job_id in self.placeholders:
+            return self._settle_placeholder(row, at)
         if job_id in self._rows.stand_ins:
             twin = self._rows.ended.get(self._rows.stand_ins[job_id])
             if twin is None:
@@ -167,6 +236,7 @@ class MemoryDependencies:
         if failed is not None:
             reason = f"It was to run after {failed.label}, which ended as {failed.state}"
             self._rows.dependents_deadlines[job_id] = row.expires_at, self._rows.expires_s.get(job_id)
+            self.root_causes[job_id] = self.root_causes.get(failed.id, failed.id)
             own_time = self.held[job_id]
             return self._rows.write(row, state=State.CANCELLED, finished_at=at, last_error=reason, run_after=own_time)
         if all(one.state is not None for one in outcomes):
@@ -208,7 +278,10 @@ class MemoryDependencies:
         """Reopens the copies of a retried job's outcome. If it has never started, its `after` applies again."""
         self.copy_outcome(row)
         self.held.pop(row.id, None)
-        if row.id in self._after and row.lease_epoch == 0:
+        self.root_causes.pop(row.id, None)
+        if row.id in self.placeholders:
+            self._wait_for_holder(row.id)
+        elif row.id in self._after and row.lease_epoch == 0:
             self.hold(row.id)
 
     def run_after(self, row: JobRow) -> datetime:

@@ -79,6 +79,8 @@ class MemoryStore:
         self.close_batches = batches.close_batches
         self.batch = batches.batch
         self.followed_by = batches.followed_by
+        self.batch_polled = batches.polled
+        self.kind_of_result = dependencies.kind_of_result
 
         self.passes = fleet.passes
         self.put_pass = fleet.put_pass

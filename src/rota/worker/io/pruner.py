@@ -11,6 +11,7 @@ Each round also advances the rollup behind the job counts and charts, and counts
 import asyncio
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from random import Random
 from typing import Final
 
@@ -32,6 +33,8 @@ LATE_S: Final = 120.0
 """How long after its timestamp a completion may become visible. A statement takes 30 seconds at most."""
 FULL_SCAN_S: Final = 3600.0
 """The interval between full scans. They find rows that another worker had locked but did not delete."""
+BATCHES_SCAN_S: Final = 600.0
+"""How long after its retention each round examines a batch. If it still has jobs then, only full scans do."""
 ROLLUP_S: Final = 30.0
 """The longest that a round spends on the rollup, which has a whole history to read after an upgrade."""
 
@@ -85,7 +88,8 @@ class Pruner:
 
     async def prune(self, is_late: Callable[[], bool] = lambda: False, *, spared: Sequence[str] = ()) -> int:
         """Deletes the jobs whose retention has passed, and returns their number. For `is_late`, see `Chunks`."""
-        if lease_clock() >= self._full_scan_at:
+        is_full_scan = lease_clock() >= self._full_scan_at
+        if is_full_scan:
             self._full_scan_at = lease_clock() + FULL_SCAN_S * (0.5 + self._random.random())
             self._pruned_before.clear()
         # First, so that the charts include the jobs of kinds with a short retention.
@@ -94,7 +98,7 @@ class Pruner:
         all_removed = 0
         for rule in rules(keeps, keep_s=self._keep_s, keep_failed_s=self._keep_failed_s, spared=spared):
             all_removed += await self._apply_rule(rule, Chunks(is_late=is_late))
-        await Chunks(is_late=is_late).delete(self._prune_batches)
+        await Chunks(is_late=is_late).delete(partial(self._prune_batches, is_full_scan=is_full_scan))
         await Chunks(size_max=SIZE_MAX * ROWS_PER_JOB, is_late=is_late).delete(self._prune_leftovers)
         if all_removed:
             await self._statistics.roll_up(for_s=ROLLUP_S)
@@ -117,8 +121,9 @@ class Pruner:
                 break
         return sum(pruned.removed for pruned in results)
 
-    async def _prune_batches(self, limit: int) -> int:
-        return await self._store.prune_batches(keep_s=self._keep_s, limit=limit)
+    async def _prune_batches(self, limit: int, *, is_full_scan: bool) -> int:
+        scan_s = None if is_full_scan else BATCHES_SCAN_S
+        return await self._store.prune_batches(keep_s=self._keep_s, scan_s=scan_s, limit=limit)
 
     async def _prune_leftovers(self, limit: int) -> int:
         (row,) = await self._sql.fetch("prune_leftovers.sql", limit)

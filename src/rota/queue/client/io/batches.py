@@ -9,6 +9,7 @@ from msgspec import structs
 from rota.model.ids import BatchId
 from rota.queue.client.io import adapters, bulk
 from rota.queue.client.io.transactions import atomic, atomic_sync
+from rota.queue.io.batch_results import calling_job
 from rota.queue.io.rows import one_batch
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
@@ -85,4 +86,4 @@ def _begin_batch_sql(schema: str) -> str:
 
 
 def _batch_args(batch_id: BatchId, added: Sequence[Enqueued], then: NewJob | None) -> tuple[Any, ...]:
-    return one_batch(batch_id, jobs=sum(enqueued.created for enqueued in added), then=then)
+    return one_batch(batch_id, jobs=len(added), then=then, created_by=calling_job())

@@ -33,10 +33,18 @@ class Enqueueing(StorePart):
         return await enqueue_many(self._sql, jobs, conn=conn, now=now)
 
     async def begin_batch(
-        self, batch_id: BatchId, *, jobs: int, then: NewJob | None, conn: Connection, now: datetime | None = None
+        self,
+        batch_id: BatchId,
+        *,
+        jobs: int,
+        then: NewJob | None,
+        conn: Connection,
+        created_by: JobId | None = None,
+        now: datetime | None = None,
     ) -> None:
         """Creates a batch with the follow-up `then`. Call it in the transaction that adds the batch's jobs."""
-        await self._sql.fetch("begin_batch.sql", *one_batch(batch_id, jobs=jobs, then=then, now=now), conn=conn)
+        arguments = one_batch(batch_id, jobs=jobs, then=then, created_by=created_by, now=now)
+        await self._sql.fetch("begin_batch.sql", *arguments, conn=conn)
 
     async def close_batches(
         self, ids: Iterable[BatchId] | None = None, *, limit: int = BATCHES_MAX, now: datetime | None = None

@@ -68,9 +68,14 @@ class History(StorePart):
         )
         return Pruned(**row)
 
-    async def prune_batches(self, *, keep_s: float, limit: int = 1000, now: datetime | None = None) -> int:
-        """Deletes batches closed over `keep_s` seconds ago, and expired throttle keys, at most `limit` of each."""
-        removed: int = (await self._sql.fetch("prune_batches.sql", keep_s, limit, now))[0]["removed"]
+    async def prune_batches(
+        self, *, keep_s: float, scan_s: float | None = None, limit: int = 1000, now: datetime | None = None
+    ) -> int:
+        """Deletes batches closed over `keep_s` seconds ago, and expired throttle keys, at most `limit` of each.
+
+        With `scan_s`, it leaves the batches whose retention ended longer ago than that.
+        """
+        removed: int = (await self._sql.fetch("prune_batches.sql", keep_s, limit, now, scan_s))[0]["removed"]
         return removed
 
     async def tries(self, ids: Iterable[JobId], *, now: datetime | None = None) -> list[Try]:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from rota.errors import BatchNotFound, SettingsError
 from rota.model.ids import JobId
-from rota.queue.batch_results import BatchReader, BatchResult, pages_of
+from rota.queue.batch_results import BatchReader, BatchResult, BatchSize, check_complete, pages_of
 from rota.worker.io.execution.ctx.borrowed import block_on, would_block
 from rota.worker.io.execution.host import Host
 
@@ -50,11 +50,7 @@ class BatchResults:
                 "Use ctx.batch_results() in the job given as then=…, and app.batch_results(batch_id) elsewhere."
             )
         ids = await self._reader.job_ids(batch.id, after=None, limit=None)
-        if len(ids) < batch.jobs:
-            raise BatchNotFound(
-                f"The results of batch {batch.id} are incomplete: {batch.jobs - len(ids):,} of its {batch.jobs:,} "
-                "jobs have been deleted. app.batch_results(batch_id) returns the others."
-            )
+        check_complete(batch.id, BatchSize(batch.jobs, stored=len(ids)))
         return pages_of(ids)
 
     async def _read(self, page: Sequence[JobId]) -> list[BatchResult]:

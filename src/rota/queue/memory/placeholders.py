@@ -1,0 +1,60 @@
+"""Placeholders in memory: the jobs through which a batch waits for the holders of keys. See schema/batches.sql."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from rota.model.ids import JobId
+from rota.queue.conditions import Conditions
+from rota.queue.job import JobRow, NewJob, State
+from rota.queue.memory.rows import MemoryRows
+from rota.queue.steps import Dependency
+
+
+@dataclass(slots=True)
+class Placeholder:
+    """The wait of one placeholder.
+
+    Attributes:
+        holder: The job that holds the key.
+        repeats: How often the holder has raised `rota.Again` since the wait began.
+    """
+
+    holder: JobId
+    repeats: int = 0
+
+
+def placeholder_for(job: NewJob) -> NewJob:
+    """Returns a duplicate without its key and the other options that concern its start or its runs."""
+    return NewJob(
+        job.kind,
+        job.payload,
+        priority=job.priority,
+        tenant=job.tenant,
+        trace=job.trace,
+        parent_id=job.parent_id,
+        batch_id=job.batch_id,
+        conditions=job.conditions and Conditions(queue=job.conditions.queue),
+        _baggage=job._baggage,
+        _payload_notes=job._payload_notes,
+    )
+
+
+def end_placeholder(
+    rows: MemoryRows, row: JobRow, outcome: Dependency, holders_tenant: str | None, *, due: datetime, at: datetime
+) -> JobRow:
+    """Ends a placeholder with the outcome of its holder, like the SQL function `end_placeholders`."""
+    error = outcome.error
+    if outcome.other_tenant and outcome.state is not State.DONE:
+        error = f"Its duplicate, a job of another tenant, ended as {outcome.state}"
+    has_holders_data = outcome.result not in (None, "null") or (error is not None and not outcome.other_tenant)
+    keeps_tenant = row.tenant == holders_tenant or not has_holders_data
+    return rows.write(
+        row,
+        state=outcome.state,
+        result=outcome.result,
+        _result_notes=outcome.notes,
+        last_error=error,
+        tenant=row.tenant if keeps_tenant else None,
+        run_after=due,
+        finished_at=at,
+    )

@@ -1,0 +1,183 @@
+-- Placeholders: a batch waits for the job that holds the key of one of its jobs.
+--
+-- In place of the dropped duplicate, the batch gets a job that never runs and ends as the holder does. So every count,
+-- list and result of the batch includes it, and cancelling it leaves the holder alone. Its only dependency has the type
+-- duplicate, and is recognized by batch_repeats. If its wait may never end, it fails with the cause.
+
+-- Adds the placeholder for a duplicate, with the id that the duplicate would have had.
+CREATE FUNCTION :"schema".add_placeholder(new_id uuid, job :"schema".new_job, payload jsonb, holder uuid, clock timestamptz)
+    RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO :"schema".open_jobs
+        (id, kind, payload, payload_notes, priority, tenant, tenant_from, queue, trace, baggage, parent_id, batch_id,
+         created_at, own_run_after, run_after, has_turn)
+    VALUES (new_id, job.kind, payload, :notes_of(job), coalesce(job.priority, 0), job.tenant, job.tenant_from, job.queue,
+            job.trace, job.baggage, job.parent_id, job.batch_id, clock, clock, :never, false);
+    -- fill_dependency replaces this outcome, unless nothing is left of the holder.
+    INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, batch_repeats, kind, state, error)
+    VALUES (new_id, holder, 0, 'duplicate', 0, job.kind, 'failed',
+            format('Job %s, which holds its key, has been deleted, and its outcome is unknown', holder));
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".add_placeholder TO PUBLIC;
+
+-- Ends the placeholders among these locked jobs whose outcome is known, and returns the other jobs.
+CREATE FUNCTION :"schema".end_placeholders(ids uuid[], at timestamptz) RETURNS uuid[] LANGUAGE plpgsql AS $$
+DECLARE
+    ended_ids uuid[];
+    batch_ids uuid[];
+BEGIN
+    WITH outcome AS MATERIALIZED (
+        SELECT d.job_id, d.state, d.result, d.result_notes,
+               CASE WHEN d.other_tenant AND d.state <> 'done' AND NOT d.final
+                    THEN 'Its duplicate, a job of another tenant, ended as ' || d.state ELSE d.error END AS error,
+               NOT d.final AND (d.result <> 'null' OR d.error IS NOT NULL AND NOT d.other_tenant) AS has_holders_data,
+               coalesce((SELECT j.tenant FROM :"schema".jobs AS j WHERE j.id = d.awaited_id),
+                        (SELECT k.tenant FROM :"schema".key_outcomes AS k WHERE k.job_id = d.awaited_id)) AS tenant
+        FROM :"schema".dependencies AS d
+        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND d.state IS NOT NULL
+    ), ended AS (
+        DELETE FROM :"schema".open_jobs AS o USING outcome WHERE o.id BETWEEN outcome.job_id AND outcome.job_id
+        RETURNING o.*
+    ), kept AS (
+        INSERT INTO :"schema".ended_jobs
+            (id, kind, payload, payload_notes, priority, tenant_from, queue, trace, baggage, parent_id, batch_id, place,
+             created_at, run_after, lease_epoch, tries, finished_at, state, last_error, result, result_notes, tenant)
+        SELECT o.id, o.kind, o.payload, o.payload_notes, o.priority, o.tenant_from, o.queue, o.trace, o.baggage,
+               o.parent_id, o.batch_id, o.place, o.created_at, o.own_run_after, 0, 0,
+               coalesce(at, greatest(now(), o.created_at)), outcome.state, outcome.error, outcome.result, outcome.result_notes,
+               -- The users of a tenant can read its jobs, so a job with another's data has none.
+               CASE WHEN o.tenant = outcome.tenant OR outcome.has_holders_data IS NOT TRUE THEN o.tenant END
+        FROM ended AS o JOIN outcome ON outcome.job_id = o.id
+        RETURNING id, batch_id
+    )
+    SELECT array_agg(kept.id), array_agg(DISTINCT kept.batch_id) INTO ended_ids, batch_ids FROM kept;
+    IF ended_ids IS NULL THEN
+        RETURN ids;
+    END IF;
+    :close_batches(batch_ids, cardinality(batch_ids), at);
+    RETURN ARRAY(SELECT unnest(ids) EXCEPT SELECT unnest(ended_ids));
+END
+$$;
+
+-- Makes the placeholders among these jobs fail when the transaction commits. Their holders are not affected.
+CREATE FUNCTION :"schema".fail_placeholders(ids uuid[], cause text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    WITH failed AS (
+        UPDATE :"schema".dependencies AS d
+        SET state = 'failed', final = true,
+            error = format('The batch has stopped waiting for %s, which holds its key: %s. Use another key, or enqueue '
+                           'it outside the batch',
+                           CASE WHEN d.other_tenant THEN 'a job of another tenant' ELSE 'job ' || d.awaited_id END, cause)
+        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND d.state IS NULL
+        RETURNING d.job_id
+    )
+    INSERT INTO :"schema".dependency_changes (job_id, is_dependent) SELECT failed.job_id, true FROM failed;
+END
+$$;
+
+-- A job has raised rota.Again. Counts that for each placeholder that waits for it, also through further duplicates.
+-- The limits and the cause are those of rota.queue.placeholders.
+CREATE FUNCTION :"schema".holder_repeats() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    -- Within the lease, so that it is also right for a time that a test has set.
+    clock       timestamptz := greatest(OLD.heartbeat_at, least(now(), OLD.lease_until));
+    repeats_max integer;
+    exceeded    uuid[];
+BEGIN
+    repeats_max := CASE WHEN NEW.run_after >= clock + interval '1 hour' THEN 1
+                        WHEN NEW.payload = OLD.payload AND NEW.again_progress IS NOT DISTINCT FROM OLD.again_progress THEN 20
+                        ELSE 1000 END;
+    WITH RECURSIVE waiting(id) AS (
+        SELECT NEW.id
+        UNION
+        SELECT d.job_id FROM waiting JOIN :"schema".dependencies AS d ON d.awaited_id BETWEEN waiting.id AND waiting.id
+        WHERE d.type = 'duplicate' AND d.state IS NULL
+    ), counted AS (
+        UPDATE :"schema".dependencies AS d SET batch_repeats = d.batch_repeats + 1
+        WHERE d.job_id = ANY (ARRAY(SELECT waiting.id FROM waiting)) AND d.step = '' AND d.position = 0
+          AND d.batch_repeats IS NOT NULL AND d.state IS NULL
+        RETURNING d.job_id, d.batch_repeats
+    )
+    SELECT array_agg(counted.job_id) INTO exceeded FROM counted WHERE counted.batch_repeats >= repeats_max;
+    IF exceeded IS NOT NULL THEN
+        PERFORM :"schema".fail_placeholders(exceeded, 'that job repeats with rota.Again, and may never end');
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER holder_repeats AFTER UPDATE OF again_epoch ON :"schema".open_jobs
+    FOR EACH ROW WHEN (NEW.awaited AND NEW.again_epoch = NEW.lease_epoch) EXECUTE FUNCTION :"schema".holder_repeats();
+
+-- The job that has added a batch, if it waits for the batch: it has polled it, or it waits for a signal or a message,
+-- which the follow-up may be meant to send.
+CREATE FUNCTION :"schema".waiting_creator(of_batch uuid) RETURNS uuid LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN (SELECT o.id FROM :"schema".batches AS b JOIN :"schema".open_jobs AS o ON o.id BETWEEN b.created_by AND b.created_by
+            WHERE b.id = of_batch AND b.ended_at IS NULL AND (b.creator_polls OR EXISTS (
+                SELECT FROM :"schema".steps AS s
+                WHERE s.job_id = o.id AND s.suspended_epoch = o.lease_epoch AND s.type IN ('wait', 'receive')
+                  AND s.state = 'waiting')));
+END
+$$;
+
+-- A job and the open jobs that wait for it, through dependencies and through batches that they have added.
+CREATE FUNCTION :"schema".jobs_waiting_for(of_job uuid) RETURNS TABLE (id uuid, batch_id uuid) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY WITH RECURSIVE waiting(id, batch_id) AS (
+        SELECT o.id, o.batch_id FROM :"schema".open_jobs AS o WHERE o.id = of_job
+        UNION
+        SELECT o.id, o.batch_id FROM waiting CROSS JOIN LATERAL (
+            SELECT d.job_id FROM :"schema".dependencies AS d
+            WHERE d.awaited_id = waiting.id AND d.state IS NULL AND d.type <> 'spawn'
+            UNION ALL
+            SELECT :"schema".waiting_creator(waiting.batch_id)
+        ) AS behind JOIN :"schema".open_jobs AS o ON o.id BETWEEN behind.job_id AND behind.job_id)
+    SELECT * FROM waiting;
+END
+$$;
+
+-- A job has begun to wait. Fails the placeholders that wait for the creator of their own batch, while it waits for them.
+CREATE FUNCTION :"schema".break_batch_cycles(of_job uuid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    batch uuid;
+BEGIN
+    FOR batch IN SELECT DISTINCT w.batch_id FROM :"schema".jobs_waiting_for(of_job) AS w WHERE w.batch_id IS NOT NULL ORDER BY 1
+    LOOP
+        PERFORM :"schema".fail_placeholders(
+            ARRAY(SELECT w.id FROM :"schema".jobs_waiting_for(:"schema".waiting_creator(batch)) AS w WHERE w.batch_id = batch),
+            'that job waits for the batch');
+    END LOOP;
+END
+$$;
+
+CREATE FUNCTION :"schema".creator_polls() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    -- Of two jobs that begin to wait for each other, the second to get this lock sees the cycle.
+    PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' batch cycles', 0));
+    PERFORM :"schema".break_batch_cycles(NEW.created_by);
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER creator_polls AFTER UPDATE OF creator_polls ON :"schema".batches
+    FOR EACH ROW EXECUTE FUNCTION :"schema".creator_polls();
+
+CREATE FUNCTION :"schema".awaited_job_suspended() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    -- A job can have very many dependents, so they are read only if a job has added one of the open batches.
+    PERFORM FROM :"schema".batches AS b WHERE b.ended_at IS NULL AND b.created_by IS NOT NULL ORDER BY b.id LIMIT 1;
+    IF FOUND THEN
+        PERFORM :"schema".break_batch_cycles(NEW.id);
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER awaited_job_suspended AFTER UPDATE OF released_as, awaited ON :"schema".open_jobs
+    FOR EACH ROW WHEN (NEW.awaited AND NEW.released_as = 'suspended' AND NEW.state = 'queued')
+    EXECUTE FUNCTION :"schema".awaited_job_suspended();

@@ -1,0 +1,202 @@
+"""A batch waits for the jobs that hold the keys of its jobs, unless that wait may never end."""
+
+import asyncio
+
+import pytest
+
+import rota
+from rota.queue.job import NewJob, Outcome, State, forever_key, open_key, queued_key
+from rota.queue.placeholders import PAUSE_S_MAX, UNCHANGED_REPEATS_MAX
+from rota.queue.steps import Join, Sleep, Wait
+from tests.conformance.apps import app_on, draining
+from tests.conformance.endings import ENDINGS, end
+from tests.conformance.step_calls import started, suspend, write
+from tests.conformance.test_batch_results import reader_of, results_of
+
+KEYS = [
+    open_key("k"),
+    queued_key("k"),
+    forever_key("k"),
+    rota.replace_key("k"),
+    rota.merge_key("k"),
+    rota.debounce_key("k", wait_s=0.001),
+    rota.throttle_key("k", window_s=1000),
+]
+
+
+async def outcomes(queue, batch_id):
+    return [(one.state, one.result) for one in await results_of(queue, batch_id)]
+
+
+async def has_ended(queue, batch_id):
+    return (await queue.batch(batch_id)).ended_at is not None
+
+
+@pytest.mark.parametrize("key", KEYS, ids=lambda key: key.word)
+async def test_a_batch_has_a_result_for_each_job_in_order(queue, key):
+    job = NewJob("work", "[1]", dedupe=key)
+    holder = (await queue.enqueue(job)).id
+    twice = NewJob("twice", dedupe=open_key("twice"))
+    other, _ = await queue.add_batch(job)
+    batch_id, ids = await queue.add_batch(twice, job, NewJob("plain"), twice, then=NewJob("sum"))
+    assert (ids[1], ids[3]) == (holder, ids[0])
+    for kind, job_id, result in [("twice", ids[0], "1"), ("plain", ids[2], "3")]:
+        await queue.finish_one(await queue.claim_one(job_id, kind=kind), result=result)
+    status = await queue.batch(batch_id)
+    assert (status.jobs, status.open, status.done, status.then_id) == (4, 1, 3, None)
+
+    queue.advance(1)
+    await queue.finish_one(await queue.claim_one(holder), result="2")
+    assert await outcomes(queue, batch_id) == [(State.DONE, result) for result in (1, 2, 3, 1)]
+    assert await outcomes(queue, other) == [(State.DONE, 2)]
+    status = await queue.batch(batch_id)
+    assert (status.done, (await queue.row(status.then_id)).kind) == (4, "sum")
+    assert await queue.claim() == []
+
+
+@pytest.mark.parametrize("way", ["failure", "expired lease", "cancelled and released", "success at the second try"])
+async def test_the_entry_ends_as_the_holder_does(queue, way):
+    holder = await queue.add("other", dedupe=open_key("k"))
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")))
+    await end(queue, holder, way)
+    (entry,) = await results_of(queue, batch_id)
+    succeeded = entry.state is State.DONE
+    assert entry.state is ENDINGS[way]
+    assert entry.error == (None if succeeded else (await queue.row(holder)).last_error)
+    assert entry.kind == ("other" if succeeded else "work")
+    assert await has_ended(queue, batch_id)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+@pytest.mark.parametrize("key", [forever_key("k"), rota.throttle_key("k", window_s=1000)], ids=lambda key: key.word)
+@pytest.mark.parametrize(("way", "result"), [("success with a result", 7), ("failure", None)])
+async def test_the_holder_may_have_ended(queue, key, is_deleted, way, result):
+    await end(queue, await queue.add(dedupe=key), way)
+    queue.advance(100)
+    if is_deleted:
+        assert await queue.prune(keep_s=50) == 1
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=key))
+    assert await outcomes(queue, batch_id) == [(ENDINGS[way], result)]
+
+
+async def test_cancelling_or_retrying_the_entry_neither_stops_nor_repeats_the_work(queue):
+    holder = await queue.add(dedupe=forever_key("k"))
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=forever_key("k")))
+    (entry,) = await results_of(queue, batch_id)
+    await queue.cancel(entry.id)
+    assert await queue.states([holder, entry.id]) == [State.QUEUED, State.CANCELLED]
+    assert await has_ended(queue, batch_id)
+
+    await queue.retry(entry.id)
+    await end(queue, holder, "failure")
+    await queue.retry(entry.id)
+    assert await queue.states([entry.id]) == [State.FAILED]
+    await queue.retry(holder)
+    await queue.retry(entry.id)
+    await end(queue, holder, "success with a result")
+    assert await outcomes(queue, batch_id) == [(State.DONE, 7)]
+    assert await queue.claim() == []
+
+
+@pytest.mark.parametrize(("way", "tenant"), [("success with a result", None), ("failure", "acme")])
+async def test_a_tenant_gets_no_job_with_the_data_of_another(queue, way, tenant):
+    holder = await queue.add(payload='"secret"', tenant="umbrella", dedupe=open_key("k"))
+    batch_id, _ = await queue.add_batch(NewJob("work", '"own"', tenant="acme", dedupe=open_key("k")))
+    await end(queue, holder, way)
+    (entry,) = await results_of(queue, batch_id)
+    row = await queue.row(entry.id)
+    assert (row.state, row.tenant, row.payload) == (ENDINGS[way], tenant, '"own"')
+    assert "Broken" not in (row.last_error or "")
+
+
+async def again(queue, job_id, **options):
+    await queue.finish_one(await queue.claim_one(job_id), Outcome.AGAIN, **options)
+
+
+async def test_a_batch_waits_for_a_holder_that_pages_but_not_for_one_that_loops(queue):
+    holder = await queue.add(dedupe=open_key("k"))
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")))
+    for _ in range(UNCHANGED_REPEATS_MAX - 1):
+        await again(queue, holder)
+    await again(queue, holder, payload='{"page": 2}')
+    await again(queue, holder, progress='{"fraction": 0.5}')
+    assert not await has_ended(queue, batch_id)
+
+    await again(queue, holder)
+    (entry,) = await results_of(queue, batch_id)
+    assert entry.state is State.FAILED
+    assert f"job {holder}, which holds its key: that job repeats with rota.Again" in entry.error
+    assert await has_ended(queue, batch_id)
+
+    await queue.retry(entry.id)
+    await again(queue, holder)
+    await end(queue, holder, "success with a result")
+    assert await outcomes(queue, batch_id) == [(State.DONE, 7)]
+
+
+async def test_a_long_pause_ends_the_wait_also_if_the_holder_has_left_its_work_to_a_duplicate(queue):
+    key = rota.replace_key("k")
+    holder = await queue.add(dedupe=key)
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=key))
+    lease = await queue.claim_one(holder)
+    duplicate = await queue.add(dedupe=key)
+    await queue.finish_one(lease, Outcome.RETRY, error="Not yet")
+    await again(queue, duplicate, wait_s=2 * PAUSE_S_MAX)
+    assert await outcomes(queue, batch_id) == [(State.FAILED, None)]
+
+
+@pytest.mark.parametrize(("step", "state"), [(Wait, State.FAILED), (Sleep, State.QUEUED)])
+async def test_a_batch_waits_for_its_creator_unless_that_waits_for_a_signal(queue, step, state):
+    lease = await started(queue, dedupe=open_key("k"))
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")), created_by=lease.job_id)
+    await write(queue, step(lease, "end", 1, 60.0))
+    await suspend(queue, lease, "end")
+    assert await outcomes(queue, batch_id) == [(state, None)]
+
+
+@pytest.mark.parametrize("polls_first", [False, True])
+async def test_a_batch_does_not_wait_for_a_job_that_joins_its_polling_creator(queue, polls_first):
+    parent, child = await started(queue, dedupe=open_key("k")), await started(queue)
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")), created_by=child.job_id)
+    if polls_first:
+        await reader_of(queue).polled(batch_id, child.job_id)
+    await write(queue, Join(parent, "all", 1, (child.job_id,)))
+    await suspend(queue, parent, "all")
+    assert await has_ended(queue, batch_id) == polls_first
+    await reader_of(queue).polled(batch_id, child.job_id)
+    assert await outcomes(queue, batch_id) == [(State.FAILED, None)]
+
+
+async def test_one_of_two_batches_stops_waiting_for_the_creator_of_the_other(queue):
+    first, second = [(await started(queue, dedupe=open_key(key))).job_id for key in "ab"]
+    of_first, _ = await queue.add_batch(NewJob("work", dedupe=open_key("b")), created_by=first)
+    of_second, _ = await queue.add_batch(NewJob("work", dedupe=open_key("a")), created_by=second)
+    await reader_of(queue).polled(of_first, first)
+    await reader_of(queue).polled(of_second, first)
+    assert not await has_ended(queue, of_first)
+    await reader_of(queue).polled(of_second, second)
+    assert await has_ended(queue, of_first) != await has_ended(queue, of_second)
+
+
+async def test_a_task_that_holds_a_key_of_its_own_batch(target):
+    app, seen = app_on(target), {}
+
+    @app.task
+    async def crawl(page: str, polls: bool = False) -> str:
+        if page != "leaf":
+            links = [crawl.using(dedupe=open_key(link)).new(link) for link in ("leaf", page)]
+            batch = await app.enqueue_batch(links[polls:], then=report.new(page))
+            while polls and (await app.batch_status(batch.id)).open:
+                await asyncio.sleep(0.01)
+        return page
+
+    @app.task
+    async def report(page: str) -> None:
+        seen[page] = [one.result or one.error async for one in rota.current().batch_results()]
+
+    async with draining(app) as drain:
+        for page in ("returns", "polls"):
+            await app.enqueue(crawl.using(dedupe=open_key(page)).new(page, polls=page == "polls"))
+        await drain()
+    assert seen["returns"] == ["leaf", "returns"]
+    assert "that job waits for the batch" in seen["polls"][0]
