@@ -151,10 +151,12 @@ class Queue:
         result: dict[JobId, State] = await self.call("move", ids, now=self.now, **options)
         return result
 
-    async def add_batch(self, *jobs: NewJob, then: NewJob | None = None) -> tuple[BatchId, list[JobId]]:
+    async def add_batch(
+        self, *jobs: NewJob, then: NewJob | None = None, created_by: JobId | None = None
+    ) -> tuple[BatchId, list[JobId]]:
         """Adds jobs as one batch."""
         batch_id = BatchId(uuid4())
-        options = {"jobs": len(jobs), "then": then, "now": self.now}
+        options = {"jobs": len(jobs), "then": then, "created_by": created_by, "now": self.now}
         if self.memory is not None:
             self.memory.begin_batch(batch_id, **options)
         else:
@@ -302,7 +304,7 @@ async def empty(database: Database) -> None:
         "pauses", "tries", "job_logs", "retention", "job_errors", "error_counts", "failure_handlers",
         "error_totals", "steps", "step_generations", "dependencies", "dependency_changes", "messages", "mailboxes",
         "streams", "stream_items", "lease_generations", "key_holds", "standby_enqueues", "crowded_jobs",
-        "last_recipients", "rejected_values", "cancelled_parents",
+        "last_recipients", "rejected_values", "key_outcomes", "deleted_dependents", "cancelled_parents",
     )  # fmt: skip
     async with database.acquire() as conn:
         await conn.execute(";".join(f"DELETE FROM rota.{table}" for table in tables))  # One round trip.

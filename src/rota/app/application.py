@@ -67,7 +67,7 @@ lazy from rota.queue.client.io.database_client import DatabaseClient
 lazy from rota.queue.client.io.results import not_found
 lazy from rota.queue.client.io.routing import Router
 lazy from rota.queue.client.io.streams import read_stream, read_stream_sync
-lazy from rota.queue.io.batch_results import read_results
+lazy from rota.queue.io.batch_results import note_poll, read_results
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.recorder import StatsRecorder
@@ -564,7 +564,7 @@ class App(Declarations):
         """Adds many jobs atomically as one batch. When all have ended, successfully or not, a follow-up job runs.
 
         Args:
-            jobs: The jobs, each built with `app.new`. A job whose key another job holds does not join the batch.
+            jobs: The jobs, each built with `app.new`. If a job's key is held, the batch waits for the holder.
             then: The follow-up job (callback): `(task, payload)`, or the result of `app.new`. If its payload is an
                 object, it gets a field `batch` with the counts `jobs`, `done`, `failed`, `cancelled` and `expired`.
             conn: Your own connection, as for `enqueue`.
@@ -604,7 +604,9 @@ class App(Declarations):
             BatchNotFound: No batch has this ID.
         """
         batch_id = batch_id_of(batch_id)
-        status = await (await self._queue_with(batch=batch_id)).batch(batch_id)
+        queue = await self._queue_with(batch=batch_id)
+        await note_poll(queue.batch_reader, batch_id)
+        status = await queue.batch(batch_id)
         waiting.polled(batch_id, ended=not status.open)
         return status
 
@@ -613,8 +615,7 @@ class App(Declarations):
     ) -> list[BatchResult]:
         """Returns the state and the result or error of a batch's jobs, in the order in which they were added.
 
-        It does not wait for the jobs, and it omits those that have been deleted. The follow-up of a batch can use
-        `Context.batch_results` instead.
+        It does not wait for the jobs. The follow-up of a batch can use `Context.batch_results` instead.
 
         Args:
             batch_id: The batch.
@@ -622,19 +623,15 @@ class App(Declarations):
             limit: The most jobs to return. By default, all are returned.
 
         Raises:
-            BatchNotFound: No batch has this ID.
+            BatchNotFound: No batch has this ID, or some of its jobs have been deleted.
             EnqueueError: The limit is invalid.
         """
         check_limit(limit)
         batch_id, after = batch_id_of(batch_id), None if after is None else job_id_of(after)
         queue = await self._queue_with(batch=batch_id)
-        results = await read_results(
+        return await read_results(
             queue.batch_reader, batch_id, after=after, limit=limit, decode=self._registry.decode_result
         )
-        if not results:
-            # This raises if the batch does not exist.
-            await queue.batch(batch_id)
-        return results
 
     async def cancel(
         self,

@@ -683,6 +683,8 @@ class RetryOutcome(StrEnum):
     """It is requeued and cancelled again at once, because a job in its `after` did not succeed."""
     BLOCKED = "blocked"
     """It is a dependent that would fail again."""
+    DELETED = "deleted"
+    """It is a dependent that has been deleted."""
 
 
 class Retried(Struct, frozen=True, gc=False):

@@ -43,6 +43,7 @@ CREATE FUNCTION :"schema".grant_rules()
            (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}'),
            -- This marker only selects the roles to check. Their oldest grants name servers, but not messages.
            (101, true,  'INSERT', 'servers',         NULL,      '{}'),
+           (101, false, 'SELECT', 'dependencies',    NULL,      '{deleted_dependents}'),
            (101, false, NULL,     'messages',        NULL,      '{rejected_values}'),
            (101, false, 'INSERT', 'ended_jobs',      'SELECT, INSERT', '{cancelled_parents}')
 $$;

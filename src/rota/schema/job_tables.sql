@@ -192,7 +192,8 @@ CREATE INDEX open_jobs_limit_route ON :"schema".open_jobs
      hashtextextended(coalesce(tenant, ''), 0))
     WHERE :unindexed(key_stage) = 'limit';
 
--- ## Children, batches and dependencies (dependencies.sql)
+-- ## Children, batches and dependencies (dependencies.sql, batches.sql)
+-- The triggers holder_repeats and awaited_job_suspended end a batch's wait for a job that may never end.
 --   parent_id, batch_id        The job that enqueued it, and its row in `batches`.
 --   awaited                    It has a dependent, so the trigger awaited_job_ended records its end.
 --   own_run_after              Its start time while it waits for other jobs. The trigger dependent_moved stores a new one.
@@ -244,7 +245,7 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 --   rollup_insert, rollup_update, rollup_delete, rollup_truncate     Correct the statistics that have already been counted.
 --   jobs_deleted, steps_follow, messages_follow, streams_follow,     Delete or reopen what belongs to a job that is deleted
 --   update_dependencies, blocking_job_removed, pass_run_removed,     or retried.
---   job_rows_follow, versions_follow
+--   job_rows_follow, versions_follow, facts_of_deleted_jobs
 CREATE TABLE :"schema".ended_jobs (
     id              uuid        NOT NULL,
     run_after       timestamptz NOT NULL,
@@ -293,6 +294,7 @@ CREATE TABLE :"schema".ended_jobs (
     expires_s       double precision,
     again_progress  jsonb,
     deleted_newer_id uuid,  -- a newer job with its replace_key that has been deleted
+    root_cause_id   uuid,  -- with ended_with_dependency: the job whose failure began that, and as long as which it is kept
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id)
 ) WITH (
     -- Rows are never updated; what retention removes is vacuumed by volume, not by a share of a long history.

@@ -62,6 +62,8 @@ CREATE TABLE :"schema".batches (
     then_timeout_s  double precision,
     then_parent_id  uuid,
     then_conditions jsonb,  -- further options of the follow-up, as in new_job
+    created_by      uuid,  -- the job that has added it, and whether that job has read it: see batches.sql
+    creator_polls   boolean,
     CONSTRAINT batches_pkey PRIMARY KEY (id)
 );
 -- Those that may be over; few, however many there have been.
@@ -478,7 +480,7 @@ BEGIN
         FROM unnest(after_numbers, after_ids) AS a(number, id) GROUP BY a.number
         UNION ALL
         SELECT a.number, format('is to run after the job %s, which does not exist in this database', a.id)
-        FROM unnest(after_numbers, after_ids) AS a(number, id) WHERE NOT :"schema".job_exists(a.id) AND a.id IS NOT NULL
+        FROM unnest(after_numbers, after_ids) AS a(number, id) WHERE NOT :"schema".can_await(a.id) AND a.id IS NOT NULL
     ) AS p
     WHERE p.text IS NOT NULL ORDER BY p.number LIMIT 1;
     IF FOUND THEN
@@ -703,6 +705,9 @@ BEGIN
                                                 holders[previous[job.ordinality]], at);
                 IF outcome = 'joined' THEN
                     holders[job.ordinality] := holder;
+                    IF job.batch_id IS NOT NULL THEN
+                        PERFORM :"schema".add_placeholder(job.id, jobs[job.ordinality], job.payload, holder, clock);
+                    END IF;
                     EXIT;
                 ELSIF outcome = 'follows' THEN
                     passed := holder;

@@ -187,3 +187,14 @@ $$;
 CREATE TRIGGER hide_new_signal AFTER UPDATE OF result_notes ON :"schema".steps FOR EACH ROW
     WHEN (OLD.state = 'waiting' AND NEW.type = 'wait' AND NOT NEW.abandoned AND :"schema".is_new_value(NEW.result_notes))
     EXECUTE FUNCTION :"schema".hide_new_signal();
+
+-- Its producers leave a batch's placeholders out of the number of jobs. They add the batch after its jobs.
+CREATE FUNCTION :"schema".count_placeholders() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    NEW.jobs := greatest(NEW.jobs, (SELECT count(*) FROM :"schema".jobs AS j WHERE j.batch_id = NEW.id));
+    RETURN NEW;
+END
+$$;
+CREATE TRIGGER count_placeholders BEFORE INSERT ON :"schema".batches
+    FOR EACH ROW EXECUTE FUNCTION :"schema".count_placeholders();

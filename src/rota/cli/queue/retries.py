@@ -348,6 +348,7 @@ def _describe(result: Retried | RetryPlan) -> str:
     holder = "another job" if result.holder is None else f"job {result.holder}"
     return {
         RetryOutcome.QUEUED: "is queued",
+        RetryOutcome.DELETED: "was not retried: it has been deleted, so enqueue it again",
         RetryOutcome.LEASED: "is running and was not changed",
         RetryOutcome.DONE: "is done; enqueue a new job to do it again",
         RetryOutcome.HELD: f"was not retried: {holder} holds its key",

@@ -40,7 +40,7 @@ _PRIVILEGES: Final = {
             webhook_emitted_events webhook_event_deliveries""",
         _WRITE: """schedules celery_values celery_schedules celery_chords celery_chord_parts
             celery_messages celery_subscriptions celery_bindings celery_old_brokers""",
-        _CALL: "job_exists runs_after",
+        _CALL: "job_exists can_await runs_after",
     },
     Use.WORKER: {
         _WRITE: """open_jobs ended_jobs tries job_logs batches throttle_keys failure_handlers retention
@@ -50,14 +50,14 @@ _PRIVILEGES: Final = {
             webhook_targets webhook_secrets webhook_headers
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
-        "SELECT ON": f"jobs declared_kinds connected_runners session_callers {_SUMMARIES}",
+        "SELECT ON": f"jobs deleted_dependents declared_kinds connected_runners session_callers {_SUMMARIES}",
         "SELECT, INSERT ON": "cancelled_parents",
         "INSERT ON": "pending_successes",
         _CALL: f"apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since {_MONITORING}",
     },
     Use.READER: {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys
-            steps step_generations dependencies messages rejected_values streams stream_items
+            steps step_generations dependencies deleted_dependents messages rejected_values streams stream_items
             machine_failures failing_machines
             servers declared_kinds passes schedules pauses queue_pauses starts limit_overrides key_holds
             runner_connections connected_runners session_callers

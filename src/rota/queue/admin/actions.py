@@ -157,6 +157,7 @@ _RETRY_OUTCOMES: Final = {
     RetryOutcome.HELD: ActionOutcome.KEY_HELD,
     RetryOutcome.CANCELLED: ActionOutcome.CANCELLED_AGAIN,
     RetryOutcome.BLOCKED: ActionOutcome.CANCELLED_AGAIN,
+    RetryOutcome.DELETED: ActionOutcome.NOT_FOUND,
 }
 
 

@@ -12,8 +12,9 @@ import msgspec
 from msgspec import structs
 
 from rota.model.ids import JobId
+from rota.queue.history.deleted_dependents import deleted_plan
 from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryFacts, RetryPlan, StepChoice, plan_retries
-from rota.queue.job import RetryOutcome
+from rota.queue.job import RetryOutcome, State
 from rota.queue.payloads.scalars import from_json
 
 ATTEMPTS_MAX: Final = 3
@@ -41,7 +42,11 @@ async def read_plans(
     rows = await fetch("retry_facts.sql", [*map(str, ids)], choice.from_step, now)
     # The hook reads the subclass that freezegun puts in place of `datetime`.
     jobs = [msgspec.json.decode(row["facts"], type=RetryFacts, dec_hook=from_json) for row in rows]
-    return plan_retries(jobs, choice, dependents=set(dependents), by_filter=by_filter)
+    plans = plan_retries(jobs, choice, dependents=set(dependents), by_filter=by_filter)
+    missing = set(ids).intersection(dependents).difference(plans)
+    for row in await fetch("deleted_dependents.sql", [*map(str, missing)]) if missing else []:
+        plans[row["job_id"]] = deleted_plan(row["job_id"], row["kind"], State(row["state"]))
+    return plans
 
 
 async def retry_jobs(

@@ -13,6 +13,7 @@ from rota.queue.arguments.validation import DELAY_S_MAX
 from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.duplicates import MemoryDuplicates, deadline, due_at
+from rota.queue.memory.placeholders import placeholder_for
 from rota.queue.memory.rows import REPLACING, LastRun, MemoryRows, after
 from rota.queue.new_job import values_of
 
@@ -45,7 +46,10 @@ class MemoryEnqueue:
         self.validate(jobs)
         ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
-        for job, result in zip(jobs, added, strict=True):
+        for job, job_id, result in zip(jobs, ids, added, strict=True):
+            if job.batch_id is not None and not result.created:
+                self._insert(placeholder_for(job), job_id, at)
+                self._dependencies.hold_placeholder(job_id, result.id, at)
             if job._tenant_from is not None and result.created:
                 self._rows.tenant_from[result.id] = job._tenant_from
         self._rows.wake([job.kind for job in jobs if due_at(job, at) <= at and not job.after], at)

@@ -239,6 +239,7 @@ class MemoryLeases:
         again = finish.outcome is Outcome.AGAIN
         progress = _coalesce(finish.progress, row.progress)
         if again:
+            self._batches.holder_repeats(row, finish, at)
             self._steps.clear_for_again(row.id)
             self._rows.again_progress[row.id] = progress
             self._rows.crashes.pop(row.id, None)
@@ -311,6 +312,8 @@ class MemoryLeases:
             due_times.append(self._steps.suspend(row.id, release.waits_for, at))
         run_after = min(due_times, default=row.run_after)
         self._requeue(row, at, run_after=run_after, tries=tries, last_error=error, progress=progress)
+        if release.waits_for:
+            self._batches.break_cycles(row.id, at)
         return state
 
     def await_result(self, running: JobId, awaited: JobId) -> None:

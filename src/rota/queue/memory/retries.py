@@ -9,6 +9,7 @@ from itertools import chain
 from msgspec import structs
 
 from rota.model.ids import JobId
+from rota.queue.history.deleted_dependents import deleted_plan
 from rota.queue.history.retry_plan import (
     APPLIED,
     NO_CHOICE,
@@ -94,6 +95,9 @@ class MemoryRetries:
             if plan.outcome is RetryOutcome.QUEUED and job_id in self._rows.ended:
                 plan = structs.replace(plan, outcome=RetryOutcome.CANCELLED)
             plans[job_id] = plan
+        for deleted in self._dependencies.deleted_dependents.values():
+            for job_id in deleted.keys() & ids & set(dependents):
+                plans[job_id] = deleted_plan(job_id, deleted[job_id].kind, deleted[job_id].state)
         return plans
 
     def ended_dependents(self, ids: Iterable[JobId]) -> list[JobId]:
@@ -108,7 +112,8 @@ class MemoryRetries:
         for job_id in reached:  # The list grows, so this is a breadth-first search.
             cancelled = self._dependencies.cancelled_with(job_id)
             parents = [parent for parent, jobs in joined.items() if job_id in jobs]
-            reached += [one for one in cancelled + parents if one not in reached]
+            deleted = list(self._dependencies.deleted_dependents.get(job_id, ()))
+            reached += [one for one in cancelled + parents + deleted if one not in reached]
         return reached[given:]
 
     def _plans(

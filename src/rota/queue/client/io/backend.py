@@ -330,11 +330,11 @@ class DatabaseBackend:
         return await bulk.copy_on(conn, jobs, schema=self._schema())
 
     async def enqueue_batch(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
-        """Adds jobs as one batch. Without `conn`, a batch that consists only of duplicates is closed at once."""
+        """Adds jobs as one batch. Without `conn`, an empty batch is closed at once."""
         if conn is None:
             async with (await self._database()).transaction() as own:
                 added = await self.enqueue_batch(jobs, then=then, conn=own)
-            if not any(enqueued.created for enqueued in added.jobs):
+            if not added.jobs:
                 await (await self.asked()).close_batches([added.id])
             return added
         return await batches.add_on(conn, jobs, then=then, schema=self._schema())
