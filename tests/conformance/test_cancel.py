@@ -1,6 +1,6 @@
 """Cancellation: a queued job ends at once, and the worker of a running job is asked to stop it."""
 
-from rota.queue.job import NewJob, Outcome, State, open_key, queued_key
+from rota.queue.job import NewJob, State, open_key, queued_key
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, UNKNOWN_ID, Queue
 
 
@@ -57,15 +57,6 @@ async def test_a_cancelled_job_frees_its_key(queue: Queue) -> None:
     for key in (open_key("a"), queued_key("b")):
         await queue.cancel(await queue.add(dedupe=key))
         assert (await queue.enqueue(NewJob("work", dedupe=key))).created
-
-
-async def test_a_job_that_is_asked_to_stop_keeps_its_open_key(queue: Queue) -> None:
-    job_id = await queue.add(dedupe=open_key("a"))
-    lease = await queue.claim_one(job_id)
-    await queue.cancel(job_id)
-    assert (await queue.enqueue(NewJob("work", dedupe=open_key("a")))).id == job_id
-    await queue.finish_one(lease, Outcome.CANCELLED)
-    assert (await queue.enqueue(NewJob("work", dedupe=open_key("a")))).created
 
 
 async def test_each_worker_gets_one_notification(queue: Queue) -> None:

@@ -67,10 +67,12 @@ async def test_a_dependent_waits_for_the_work_of_a_job_with_a_queued_duplicate(q
     assert await run_all(queue) == ["sync", "report"]
 
 
-@pytest.mark.parametrize(("later", "expected"), [([], ["old", "new"]), (["newest"], ["newest"])])
+@pytest.mark.parametrize(("later", "expected"), [([], ["new", "old"]), (["newest"], ["newest"])])
 async def test_an_older_payload_does_not_stand_in_for_a_newer_one(queue, later, expected):
-    old, new = [await start_only(queue, await add(queue, word, REPLACE)) for word in ("old", "new")]
-    await queue.release_one(old, keyed=True)
+    old = await start_only(queue, await add(queue, "old", REPLACE))
+    await queue.finish_one(old, Outcome.FAILED)
+    new = await start_only(queue, await add(queue, "new", REPLACE))
+    await queue.retry(old.job_id)
     for word in later:
         await add(queue, word, REPLACE)
     await queue.release_one(new, keyed=True)
@@ -163,9 +165,3 @@ async def test_another_task_does_not_take_over(queue, key):
     await queue.add("other", dedupe=key, delay_s=60)
     await queue.release_one(lease, keyed=True)
     assert await run_all(queue) == ["first"]
-
-
-async def test_a_job_does_not_wait_for_another_task_with_its_key(queue):
-    await queue.add("other", dedupe=REPLACE, delay_s=3600)
-    await add(queue, "now", REPLACE)
-    assert await run_all(queue) == ["now"]

@@ -76,12 +76,12 @@ async def test_enqueue_many_accepts_an_empty_list(queue: Queue) -> None:
 
 
 @pytest.mark.parametrize("key", ALL_SCOPES, ids=lambda key: key.scope)
-async def test_duplicate_returns_the_existing_job_unchanged(queue: Queue, key: Dedupe) -> None:
+async def test_duplicate_returns_the_existing_job_and_only_raises_its_priority(queue: Queue, key: Dedupe) -> None:
     first = await queue.add(payload='{"n": 1}', dedupe=key)
     again = await queue.enqueue(NewJob("other", '{"n": 2}', priority=9, dedupe=key))
     assert (again.id, again.created) == (first, False)
     (row,) = await queue.rows()
-    assert (row.kind, row.payload, row.priority) == ("work", '{"n": 1}', 0)
+    assert (row.kind, row.payload, row.priority) == ("work", '{"n": 1}', 9)
 
 
 async def test_an_open_key_is_held_until_the_job_has_ended(queue: Queue) -> None:

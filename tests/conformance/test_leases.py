@@ -301,25 +301,6 @@ async def test_final_outcomes_ignore_duplicates(queue: Queue, outcome: Outcome) 
     assert await queue.states([duplicate]) == [State.QUEUED]
 
 
-async def test_running_duplicate_does_not_prevent_a_requeue(queue: Queue) -> None:
-    lease, duplicate = await _with_duplicate(queue, queued_key("a"))
-    running = await queue.claim_one(duplicate)
-    assert await queue.finish_one(lease, Outcome.RETRY, keyed=True) is State.QUEUED
-    await queue.finish_one(running, Outcome.RETRY, keyed=True)
-    await assert_ends_with(queue, duplicate, lease.job_id)
-
-
-async def test_only_one_of_two_duplicates_runs_again(queue: Queue) -> None:
-    lease, duplicate = await _with_duplicate(queue, queued_key("a"))
-    other = await queue.claim_one(duplicate)
-    plain_job = await queue.claim_one(await queue.add())
-    states = await queue.finish(
-        *(Finish(each, Outcome.RETRY, keyed=each is not plain_job) for each in (other, lease, plain_job))
-    )
-    assert states == {lease.job_id: State.QUEUED, duplicate: State.QUEUED, plain_job.job_id: State.QUEUED}
-    await assert_ends_with(queue, duplicate, lease.job_id)
-
-
 async def test_key_in_another_scope_does_not_prevent_a_requeue(queue: Queue) -> None:
     lease = await queue.claim_one(await queue.add(dedupe=open_key("a")))
     await queue.add(dedupe=queued_key("a"))

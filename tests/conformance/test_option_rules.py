@@ -52,7 +52,7 @@ async def test_a_duplicate_changes_a_job_as_declared(queue, key):
             given = [sample(option, number, queue) for number in numbers]
             old, new = [await stored(queue, option, await add(queue, **one)) for one in given]
             first, job_id = [await add(queue, dedupe=key(f"{option.name} {numbers}"), **one) for one in given]
-            rule = "kept" if key is rota.open_key and option.duplicate != "later" else option.duplicate
+            rule = "kept" if key is rota.open_key and option.duplicate not in ("later", "higher") else option.duplicate
             # Merged payloads cannot run under two limits.
             is_separate = rule == "separate" or (key, option.name) == (rota.merge_key, "key_limit")
             assert (first != job_id) == is_separate, option.name

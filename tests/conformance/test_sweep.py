@@ -110,17 +110,6 @@ async def test_cancel_takes_precedence_over_last_try_and_last_try_over_duplicate
     }
 
 
-async def test_of_two_expired_duplicates_only_the_older_runs_again(queue: Queue) -> None:
-    first = await queue.add(dedupe=queued_key("a"))
-    await queue.claim_one(first)
-    second = await queue.add(dedupe=queued_key("a"))
-    await queue.claim_one(second)
-    queue.advance(LEASE_S + 1)
-    swept = await queue.sweep()
-    assert [(each.lease.job_id, each.state) for each in swept] == [(first, State.QUEUED), (second, State.QUEUED)]
-    await assert_ends_with(queue, second, first)
-
-
 async def test_swept_job_keeps_its_open_key(queue: Queue) -> None:
     job_id = await queue.add(dedupe=open_key("a"))
     await queue.claim_one(job_id)

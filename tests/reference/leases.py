@@ -187,7 +187,7 @@ class ReferenceLeases(MemoryLeases):
         """Reports due jobs, expired leases, cancellations and pauses to a worker, without changing anything."""
         at = self._rows.time(now)
         waiting = [row for row in self._fleet.unpaused(at) if not is_before(row, marks, at)]
-        waiting = [row for row in waiting if may_start(row, at)]
+        waiting = [row for row in waiting if may_start(self._rows, row, at)]
         urgent = {}
         for one in full:
             due = [row.priority for row in waiting if row.kind == one.kind and row.run_after <= at]

@@ -460,6 +460,8 @@ DECLARE
     order_keys text[];
     limit_keys text[];
     ended      text[];
+    serial_keys text[];
+    moved      uuid[];
 BEGIN
     a.clock := coalesce(at, now());
     work_at := :"schema".conditions_due_at();
@@ -482,7 +484,8 @@ BEGIN
 
     WITH parked AS (
         UPDATE :"schema".open_jobs AS j
-        SET key_stage = CASE WHEN j.order_key IS NULL THEN 'limit' ELSE 'order' END,
+        SET key_stage = CASE WHEN j.has_turn IS NULL AND :job_ahead(j, a.clock) IS NOT NULL THEN 'serial'
+                             WHEN j.order_key IS NULL THEN 'limit' ELSE 'order' END,
             key_xact = CASE WHEN j.order_key IS NULL THEN pg_current_xact_id() ELSE j.key_xact END,
             parked_at = coalesce(j.parked_at, j.run_after), run_after = :never
         WHERE j.ctid = ANY (ARRAY(
@@ -490,18 +493,20 @@ BEGIN
             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL
               AND o.run_after BETWEEN since AND a.clock AND :unindexed(o.state) = 'queued'
             ORDER BY o.run_after, o.id LIMIT most FOR NO KEY UPDATE SKIP LOCKED))
-        RETURNING j.key_stage AS type, coalesce(j.order_key, j.limit_key) AS key, false AS is_end
+        RETURNING nullif(j.key_stage, 'serial') AS type, coalesce(j.order_key, j.limit_key) AS key, false AS is_end, NULL::uuid AS job_id
     ), over AS (
         DELETE FROM :"schema".key_holds AS h
         WHERE h.ctid = ANY (ARRAY(SELECT d.ctid FROM :"schema".key_holds AS d WHERE d.until BETWEEN since AND a.clock
                                   ORDER BY d.until LIMIT most))
-        RETURNING CASE h.type WHEN 'contest' THEN 'limit' ELSE h.type END, h.key, h.reason IS NULL AND h.job_id IS NOT NULL
+        RETURNING CASE h.type WHEN 'contest' THEN 'limit' ELSE h.type END AS type, h.key, h.reason IS NULL AND h.job_id IS NOT NULL,
+                  h.job_id
     )
     SELECT array_agg(k.key) FILTER (WHERE k.type = 'order'), array_agg(k.key) FILTER (WHERE k.type = 'limit'),
            array_agg(k.key) FILTER (WHERE k.type = 'limit' AND k.has_only_ends), sum(k.count),
            (SELECT true FROM :"schema".open_jobs AS o WHERE o.started_at IS NULL AND o.expires_at BETWEEN since AND a.clock
-            ORDER BY o.expires_at LIMIT 1)
-    INTO order_keys, limit_keys, ended, changes, expires
+            ORDER BY o.expires_at LIMIT 1),
+           array_agg(k.key) FILTER (WHERE k.type = 'serial'), ARRAY(SELECT over.job_id FROM over WHERE over.type = 'serial')
+    INTO order_keys, limit_keys, ended, changes, expires, serial_keys, moved
     FROM (SELECT one.type, one.key, bool_and(one.is_end) AS has_only_ends, count(*)
           FROM (SELECT * FROM parked UNION ALL SELECT * FROM over) AS one GROUP BY one.type, one.key) AS k;
 
@@ -511,9 +516,16 @@ BEGIN
         WHERE o.limit_key IS NOT NULL AND o.key_stage = 'limit';
         limit_keys := array_remove(limit_keys, NULL);
     END IF;
+    IF serial_keys IS NOT NULL THEN
+        SELECT next.kinds, next.due_at, order_keys || next.more_order_keys, limit_keys || next.more_limit_keys,
+               CASE WHEN next.more_limit_keys IS NULL THEN ended END
+        INTO kinds, due_at, order_keys, limit_keys, ended
+        FROM :"schema".examine_serial_keys(serial_keys, moved, a) AS next(kinds, due_at, more_order_keys, more_limit_keys);
+    END IF;
     pages := :"schema".pages_read();
     IF order_keys <> '{}' THEN
-        SELECT first.kinds, first.due_at, limit_keys || first.more_keys, CASE WHEN first.more_keys IS NULL THEN ended END
+        SELECT admit.kinds || first.kinds, least(admit.due_at, first.due_at),
+               limit_keys || first.more_keys, CASE WHEN first.more_keys IS NULL THEN ended END
         INTO kinds, due_at, limit_keys, ended FROM :"schema".give_turns(order_keys, a) AS first(kinds, due_at, more_keys);
     END IF;
     IF limit_keys <> '{}' THEN

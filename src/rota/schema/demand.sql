@@ -333,6 +333,9 @@ CREATE FUNCTION :"schema".jobs_to_examine(clock timestamptz) RETURNS TABLE (kind
          WHERE h.type = 'limit' AND o.limit_key = h.key AND o.key_stage = 'limit' LIMIT 1)
         UNION ALL
         (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
+         WHERE h.type = 'serial' AND o.serial_key = h.key AND o.key_stage = 'serial' ORDER BY o.serial_turn, o.id LIMIT 1)
+        UNION ALL
+        (SELECT o.kind, o.queue FROM :"schema".open_jobs AS o
          WHERE h.key IS NULL AND o.limit_key IS NOT NULL AND o.key_stage = 'limit' LIMIT 1)
         UNION ALL
         (SELECT o.kind, o.queue FROM :"schema".paused_jobs AS a JOIN :"schema".open_jobs AS o ON o.id = a.job_id

@@ -164,9 +164,50 @@ BEGIN
 END
 $$;
 
+-- Whether a merge has only added items to lists, so that a position in the earlier payload is still valid.
+CREATE FUNCTION :"schema".only_appends(earlier jsonb, merged jsonb) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF jsonb_typeof(merged) = 'array' AND jsonb_typeof(earlier) = 'array' THEN
+        RETURN earlier = jsonb_path_query_array(merged, '$[0 to $last]', jsonb_build_object('last', jsonb_array_length(earlier) - 1));
+    ELSIF jsonb_typeof(merged) = 'array' THEN
+        RETURN coalesce(earlier, 'null') = 'null';
+    ELSIF jsonb_typeof(merged) = 'object' AND jsonb_typeof(earlier) = 'object' THEN
+        RETURN NOT EXISTS (SELECT FROM jsonb_each(earlier) AS e FULL JOIN jsonb_each(merged) AS m USING (key)
+                           WHERE NOT :"schema".only_appends(e.value, m.value));
+    END IF;
+    RETURN earlier IS NOT DISTINCT FROM merged;
+END
+$$;
+
+-- Whether the transactions of dropped duplicates keep a job from starting. If they overlap, they could do so for ever.
+-- Without an idle worker that shows it, a job that has been due for 30 seconds is taken to be such a job.
+CREATE FUNCTION :"schema".is_held_up(job :"schema".open_jobs, clock timestamptz) RETURNS boolean
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
+DECLARE
+    is_locked boolean;
+BEGIN
+    IF job.run_after > clock - interval '1 second' THEN
+        RETURN false;
+    ELSIF job.run_after > clock - interval '30 seconds' AND NOT EXISTS (
+        SELECT FROM :"schema".waiting AS w WHERE w.until > clock AND job.kind = ANY (w.kinds) AND job.kind <> ALL (w.no_slot)
+    ) THEN
+        RETURN false;
+    ELSIF :"schema".has_other_job(job.serial_key, job.id) THEN
+        RETURN false;
+    END IF;
+    -- The block is rolled back, because other enqueues would have to wait for this lock.
+    BEGIN
+        PERFORM FROM :"schema".open_jobs AS o WHERE o.id = job.id FOR UPDATE SKIP LOCKED;
+        is_locked := NOT FOUND;
+        RAISE SQLSTATE 'RT000';
+    EXCEPTION WHEN SQLSTATE 'RT000' THEN
+        RETURN is_locked;
+    END;
+END
+$$;
+
 -- Applies job `number` of an enqueue to the job that holds its key. The result is joined if that job stands in for it.
--- Otherwise the key may be free, and the result is follows if the new job must wait for the old one, so that the
--- payload which it was to replace does not take effect last.
+-- Otherwise the key may be free. A job of the queued scope stays locked, so claims skip it until the caller has committed.
 CREATE FUNCTION :"schema".apply_duplicate(job_id uuid, duplicate :"schema".new_job, new_id uuid, new_payload jsonb, number bigint,
                                      previous uuid, at timestamptz)
     RETURNS text LANGUAGE plpgsql SET enable_seqscan = off AS $$
@@ -176,26 +217,39 @@ DECLARE
     notes   text := :notes_of(duplicate);
     added   jsonb := new_payload;
     fits    boolean := true;
+    continues boolean;
     due     timestamptz;
     job     :"schema".open_jobs;
 BEGIN
     IF changes THEN
         SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || o.dedupe_scope = 'queuedqueued'
         FOR NO KEY UPDATE;
+    ELSIF way = 'queued' THEN
+        SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || o.dedupe_scope = 'queuedqueued'
+        FOR KEY SHARE;
     ELSE
         SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id;
     END IF;
     IF NOT FOUND THEN
         RETURN CASE WHEN way IN ('forever', 'throttle') THEN 'joined' END;
     END IF;
+    -- A worker enqueues the run of a pass again to make sure that it exists.
+    IF way = 'open' AND job.dedupe_key <> 'pass:' || job.kind
+       AND num_nonnulls(job.cancel_asked_at, job.compensation_asked_at) > 0 THEN
+        UPDATE :"schema".open_jobs AS j
+        SET dedupe_key = NULL, dedupe_scope = NULL, serial_key = 'open:' || j.dedupe_key, serial_turn = true
+        WHERE j.id = job_id AND j.dedupe_key IS NOT NULL;
+        RETURN NULL;
+    END IF;
     IF way = 'merge' THEN
         fits := :"schema".can_merge(job.payload, job.payload_notes, added, notes);
+    ELSIF way = 'queued' THEN
+        fits := NOT :"schema".is_held_up(job, coalesce(at, clock_timestamp()));
     END IF;
     IF NOT fits OR (changes OR way = 'queued') AND NOT :"schema".can_stand_in(job, duplicate, new_id, previous) THEN
         UPDATE :"schema".open_jobs AS j SET dedupe_key = NULL, dedupe_scope = NULL
         WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
-        RETURN CASE WHEN way IN ('replace', 'debounce') AND job.kind = duplicate.kind
-                     AND (job.order_key = duplicate.order_key) IS NOT TRUE THEN 'follows' END;
+        RETURN NULL;
     END IF;
 
     IF changes THEN
@@ -205,12 +259,16 @@ BEGIN
             notes := :"schema".merged_notes(job.payload_notes, notes, added, new_payload);
             PERFORM :"schema".check_merged(number, new_payload);
         END IF;
+        -- The progress is a position in the old payload.
+        IF num_nonnulls(job.progress, job.again_progress) > 0 THEN
+            continues := CASE WHEN way = 'merge' THEN :"schema".only_appends(job.payload, new_payload)
+                              ELSE job.payload = new_payload END;
+        END IF;
         UPDATE :"schema".open_jobs AS j
         SET payload = new_payload, payload_notes = notes, received_notes = NULL,
             on_duplicate = way, replaced_as = new_id, tries = 0, last_error = NULL,
-            -- The progress is a position in the old payload, to which a merge only appends.
-            progress = CASE WHEN way = 'merge' OR j.payload = new_payload THEN j.progress END,
-            again_progress = CASE WHEN way = 'merge' OR j.payload = new_payload THEN j.again_progress END,
+            progress = CASE WHEN continues THEN j.progress END,
+            again_progress = CASE WHEN continues THEN j.again_progress END,
             replace_key = CASE WHEN way <> 'merge' THEN j.dedupe_key END,
             -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
             tenant = CASE WHEN j.tenant = duplicate.tenant THEN j.tenant END,
@@ -218,7 +276,7 @@ BEGIN
             -- least() ignores a null: a debounce without a bound. A job that is parked or set aside is already due.
             run_after = CASE WHEN way = 'debounce'
                                  THEN least(due, j.created_at + make_interval(secs => duplicate.dedupe_window_s))
-                             WHEN j.key_stage IN ('order', 'limit') OR j.set_aside_due IS NOT NULL THEN j.run_after
+                             WHEN j.key_stage <> 'admitted' OR j.set_aside_due IS NOT NULL THEN j.run_after
                              ELSE least(j.run_after, due) END,
             queue = coalesce(duplicate.queue, j.queue),
             timeout_s = coalesce(duplicate.timeout_s, j.timeout_s),
@@ -228,8 +286,14 @@ BEGIN
             key_rate_count = CASE WHEN duplicate.limit_key IS NULL THEN j.key_rate_count ELSE duplicate.key_rate_count END,
             key_rate_s = CASE WHEN duplicate.limit_key IS NULL THEN j.key_rate_s ELSE duplicate.key_rate_s END
         WHERE j.id = job_id;
-    ELSIF job.tenant <> duplicate.tenant THEN
-        PERFORM :"schema".share_job(job_id, duplicate.tenant);
+    ELSE
+        IF job.tenant <> duplicate.tenant THEN
+            PERFORM :"schema".share_job(job_id, duplicate.tenant);
+        END IF;
+        IF job.state = 'queued' AND job.priority < coalesce(duplicate.priority, 0) AND job.dedupe_key <> 'pass:' || job.kind THEN
+            UPDATE :"schema".open_jobs AS j SET priority = greatest(j.priority, coalesce(duplicate.priority, 0))
+            WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
+        END IF;
     END IF;
     IF num_nonnulls(job.expires_at, job.expires_s) > 0 THEN
         PERFORM :"schema".extend_job(job_id, duplicate, at);
@@ -247,7 +311,7 @@ BEGIN
 END
 $$;
 
--- Whether one job depends on another, directly or through further dependencies and order keys.
+-- Whether one job depends on another, directly or through further dependencies, order keys and serial keys.
 CREATE FUNCTION :"schema".depends_on(dependent uuid, of_job uuid) RETURNS boolean
     LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
 BEGIN
@@ -262,7 +326,10 @@ BEGIN
                 (SELECT o.id FROM :"schema".open_jobs AS o
                  WHERE w.has_turn IS NOT FALSE AND o.order_key = w.order_key AND o.has_turn IS NULL
                    AND o.id > CASE WHEN w.has_turn THEN '00000000-0000-0000-0000-000000000000' ELSE w.id END
-                 ORDER BY o.has_turn, o.id LIMIT 1)) AS behind)
+                 ORDER BY o.has_turn, o.id LIMIT 1)
+                UNION ALL
+                SELECT :"schema".next_unstarted(w.serial_key, CASE WHEN w.serial_turn IS NULL THEN w.id END)
+                WHERE w.serial_key IS NOT NULL AND w.serial_turn IS NOT FALSE) AS behind)
         SELECT id FROM waiting);
 END
 $$;
@@ -283,7 +350,7 @@ $$;
 
 -- For a running job with a queued-scope key that is about to be requeued: the job that does its work from here on. That
 -- is its queued duplicate, or else itself. Null means that there is no duplicate. `was_seen` says that there was one,
--- even if it has been claimed since. `repeats` says that the run has succeeded, and only asks for another.
+-- even if it has been cancelled since. `repeats` says that the run has succeeded, and only asks for another.
 CREATE FUNCTION :"schema".continuing_job(of_job uuid, was_seen boolean, repeats boolean) RETURNS uuid
     LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
@@ -294,18 +361,14 @@ DECLARE
 BEGIN
     SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = of_job;
     SELECT * INTO twin FROM :"schema".open_jobs AS o
-    WHERE o.dedupe_scope = 'queued' AND o.state = 'queued' AND o.dedupe_key = job.dedupe_key;
-    IF NOT FOUND AND NOT was_seen THEN
-        RETURN NULL;
-    ELSIF NOT FOUND THEN
-        SELECT * INTO twin FROM :"schema".open_jobs AS o
-        WHERE o.state = 'leased' AND o.dedupe_scope = 'queued' AND o.dedupe_key = job.dedupe_key AND o.id > job.id;
+    WHERE o.dedupe_scope = 'queued' AND o.state = 'queued' AND o.dedupe_key = coalesce(job.dedupe_key, job.replace_key);
+    IF NOT FOUND THEN
+        RETURN CASE WHEN was_seen THEN job.id END;
     END IF;
     way := coalesce(twin.on_duplicate, job.on_duplicate);
     takes_over := CASE
         WHEN job.kind IS DISTINCT FROM twin.kind OR 'merge' IN (way, job.on_duplicate) THEN false
-        WHEN (twin.own_run_after IS NOT NULL OR twin.order_key IS NOT NULL) AND :"schema".depends_on(twin.id, job.id)
-            THEN false
+        WHEN :"schema".depends_on(twin.id, job.id) THEN false
         WHEN repeats THEN true
         WHEN way IS NULL AND job.payload <> twin.payload THEN false
         WHEN job.order_key = twin.order_key
@@ -319,13 +382,13 @@ BEGIN
 END
 $$;
 
--- Makes a job that has just been requeued wait for the duplicate that does its work. It leaves the line of its order
--- key, in which the duplicate may be next. start_or_cancel_dependents ends it.
+-- Makes a job that has just been requeued wait for the duplicate that does its work. It leaves the lines of its
+-- keys, in which the duplicate may be next. start_or_cancel_dependents ends it.
 CREATE FUNCTION :"schema".wait_for_duplicate(job :"schema".open_jobs, twin_id uuid, clock timestamptz) RETURNS void
     LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     UPDATE :"schema".open_jobs AS o
-    SET own_run_after = clock, run_after = :never, expires_at = NULL, has_turn = false
+    SET own_run_after = clock, run_after = :never, expires_at = NULL, has_turn = false, serial_turn = false
     WHERE o.id = job.id;
     INSERT INTO :"schema".key_holds (until, type, key, job_id)
     SELECT clock, 'order', job.order_key, job.id WHERE job.order_key IS NOT NULL;
@@ -373,18 +436,4 @@ BEGIN
 END
 $$;
 
--- Makes one new job wait for its `after`, and for the end of the job `passed` in any state.
-CREATE FUNCTION :"schema".hold_job(job_id uuid, after uuid[], if_failed text, passed uuid) RETURNS void
-    LANGUAGE plpgsql AS $$
-BEGIN
-    IF coalesce(after, '{}') = '{}' THEN
-        after := ARRAY[passed];
-        if_failed := 'run';
-    END IF;
-    PERFORM :"schema".hold_after(array_fill(1, ARRAY[cardinality(after)]), after, ARRAY[if_failed], ARRAY[job_id], '{t}');
-    IF passed <> ALL (after) THEN
-        INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type)
-        VALUES (hold_job.job_id, passed, cardinality(after) + 1, 'after');
-    END IF;
-END
-$$;
+GRANT EXECUTE ON FUNCTION :"schema".only_appends, :"schema".is_held_up TO PUBLIC;

@@ -87,6 +87,8 @@ CREATE TABLE :"schema".open_jobs (
     progress_step         integer,
     replace_key           text,
     again_progress        jsonb,
+    serial_key            text COLLATE "C",
+    serial_turn           boolean,
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -142,6 +144,14 @@ CREATE UNIQUE INDEX open_jobs_open_key ON :"schema".open_jobs (dedupe_key) WHERE
 CREATE UNIQUE INDEX open_jobs_queued_key ON :"schema".open_jobs (dedupe_key)
     WHERE dedupe_scope = 'queued' AND state = 'queued';
 
+-- ## One job of a unique key at a time (serial_keys.sql)
+--   serial_key                 `queued:` and its key of the queued scope, even after it has released that. A cancelled job
+--                              that has not stopped yet, and its successors, have `open:` and their open key.
+--   serial_turn                True from its first claim, so that the other jobs of the key wait. It is false between two
+--                              rounds of rota.Again, and if a duplicate does its work. A manual retry makes it null again.
+-- The triggers take_serial_turn, serial_job_moved and keyed_job_ended pass the turn on.
+CREATE INDEX open_jobs_serial_key ON :"schema".open_jobs (serial_key, serial_turn, id) WHERE serial_key IS NOT NULL;
+
 -- ## Queues and pauses (queues.sql)
 --   queue                      The queue that the job names. Null: the default queues of its kind.
 --   set_aside_due              Its run_after before a long pause set it aside. The trigger set_aside_job_moved clears it.
@@ -172,8 +182,8 @@ CREATE INDEX open_jobs_expiry ON :"schema".open_jobs (expires_at) WHERE expires_
 -- and keyed_job_ended have it examine the key again.
 --   order_key, has_turn        has_turn is true once the job holds the key, and false if a duplicate does its work.
 --   limit_key, key_concurrency, key_rate_count, key_rate_s
---   key_stage, parked_at       Null (not examined), order or limit (parked for that key), or admitted; and the run_after
---                              that it had before it was parked.
+--   key_stage, parked_at       Null (not examined), serial, order or limit (parked for that key), or admitted; and the
+--                              run_after that it had before it was parked.
 --   key_xact                   The last transaction that has added the job, or parked or admitted it for its limit key.
 CREATE INDEX open_jobs_unexamined ON :"schema".open_jobs (run_after, id)
     WHERE coalesce(order_key, limit_key) IS NOT NULL AND key_stage IS NULL;
@@ -295,6 +305,7 @@ CREATE TABLE :"schema".ended_jobs (
     again_progress  jsonb,
     deleted_newer_id uuid,  -- a newer job with its replace_key that has been deleted
     root_cause_id   uuid,  -- with ended_with_dependency: the job whose failure began that, and as long as which it is kept
+    serial_key      text COLLATE "C",
     CONSTRAINT ended_jobs_pkey PRIMARY KEY (id)
 ) WITH (
     -- Rows are never updated; what retention removes is vacuumed by volume, not by a share of a long history.

@@ -510,21 +510,31 @@ $$;
 -- Inserts a job of add_jobs, and returns false if another open job holds its key.
 CREATE FUNCTION :"schema".insert_keyed_job(job record, clock timestamptz, at timestamptz) RETURNS boolean
     LANGUAGE plpgsql AS $$
+DECLARE
+    line text := job.stored_scope || ':' || job.dedupe_key;
 BEGIN
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
          execution_id, parent_id, batch_id, created_at, timeout_s, tenant_from, expires_at, expires_s,
          queue, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s, baggage, on_duplicate,
-         payload_notes, replace_key)
+         payload_notes, replace_key, serial_key)
     VALUES (job.id, job.kind, job.payload, coalesce(job.priority, 0), job.tenant, job.dedupe_key,
             job.stored_scope, job.run_after, job.max_tries, job.trace, coalesce(job.place, 'worker'),
             job.execution_id, job.parent_id, job.batch_id, clock, job.timeout_s,
             job.tenant_from, :"schema".deadline(job.expires_at, job.expires_s, job.run_after, at), job.expires_s,
             job.queue, job.order_key, job.limit_key, job.key_concurrency, job.key_rate_count,
             job.key_rate_s, job.baggage, CASE WHEN job.stored_scope = 'queued' THEN job.dedupe_scope END,
-            :notes_of(job), CASE WHEN job.dedupe_scope IN ('replace', 'debounce') THEN job.dedupe_key END)
+            :notes_of(job), CASE WHEN job.dedupe_scope IN ('replace', 'debounce') THEN job.dedupe_key END,
+            CASE WHEN job.stored_scope = 'queued' THEN line END)
     ON CONFLICT DO NOTHING;
-    RETURN FOUND;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    IF job.stored_scope IN ('open', 'queued') AND :"schema".has_other_job(line, job.id) THEN
+        -- This also fires the trigger serial_job_moved, which has the job parked.
+        UPDATE :"schema".open_jobs AS o SET serial_key = line WHERE o.id = job.id;
+    END IF;
+    RETURN true;
 END
 $$;
 
@@ -599,7 +609,6 @@ DECLARE
     job           record;
     holder        uuid;
     outcome       text;
-    passed        uuid;       -- the job that has given up its key to this one
     previous      integer[];  -- for each job, the one before it with its order key
 BEGIN
     FOR n IN 1 .. cardinality(jobs) LOOP
@@ -675,7 +684,6 @@ BEGIN
                                              job.delay_s, job.max_tries, job.place, job.dedupe_window_s);
             END IF;
             job.run_after := coalesce(job.run_after, clock + make_interval(secs => coalesce(job.delay_s, 0)));
-            passed := NULL;
 
             -- A holder may end between the conflict and the lookup. The same key is then tried again, before any later
             -- key is taken.
@@ -709,14 +717,13 @@ BEGIN
                         PERFORM :"schema".add_placeholder(job.id, jobs[job.ordinality], job.payload, holder, clock);
                     END IF;
                     EXIT;
-                ELSIF outcome = 'follows' THEN
-                    passed := holder;
                 END IF;
             END LOOP;
 
             -- The next job may be its duplicate, so its dependencies are stored at once.
-            IF holders[job.ordinality] = job.id AND (job.after <> '{}' OR passed IS NOT NULL) THEN
-                PERFORM :"schema".hold_job(job.id, job.after, job.if_failed, passed);
+            IF holders[job.ordinality] = job.id AND job.after <> '{}' THEN
+                PERFORM :"schema".hold_after(array_fill(1, ARRAY[cardinality(job.after)]), job.after, ARRAY[job.if_failed],
+                                             ARRAY[job.id], '{t}');
             END IF;
         END LOOP;
     END IF;

@@ -6,6 +6,7 @@
 --   type      key           reason             Until then
 --   order     an order key  failed             The failed job job_id blocks the key, until it is retried, skipped or deleted.
 --                           stopping           A cancelled job may still be running, so the next one waits.
+--   serial    a serial key  stopping           The same for the next job of a unique key: see serial_keys.sql.
 --   limit     a limit key   stopping           Such a job still counts against the key's concurrency.
 --                           started            A start counts against the key's rate.
 --                           backoff            No job of the key starts: see hold_key.
@@ -121,6 +122,9 @@ BEGIN
            CASE WHEN e.runs_until IS NOT NULL THEN 'stopping' END, coalesce(e.runs_until, e.finished_at)
     INTO blocks, stopping, free_at FROM :"schema".ended_jobs AS e WHERE e.id = OLD.id;
     free_at := coalesce(free_at, now());
+    IF OLD.serial_key IS NOT NULL THEN
+        PERFORM :"schema".serial_job_ended(OLD, free_at, stopping);
+    END IF;
     IF OLD.limit_key IS NOT NULL THEN
         INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)
         VALUES (free_at, 'limit', OLD.limit_key, stopping, CASE WHEN OLD.state = 'leased' THEN OLD.id END);
@@ -136,7 +140,7 @@ BEGIN
 END
 $$;
 CREATE TRIGGER keyed_job_ended AFTER DELETE ON :"schema".open_jobs FOR EACH ROW
-    WHEN (coalesce(OLD.order_key, OLD.limit_key) IS NOT NULL) EXECUTE FUNCTION :"schema".keyed_job_ended();
+    WHEN (coalesce(OLD.order_key, OLD.limit_key, OLD.serial_key) IS NOT NULL) EXECUTE FUNCTION :"schema".keyed_job_ended();
 
 -- A job that is parked or admitted was claimed, requeued or changed. Unless it is running, it must be examined again.
 CREATE FUNCTION :"schema".keyed_job_changed() RETURNS trigger

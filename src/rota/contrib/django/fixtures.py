@@ -16,6 +16,7 @@ from rota.queue.admin.actions import is_built_in
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ENDED, State
+from rota.queue.monitor.waits import KEY_WAITS
 from rota.queue.payloads.codec import readable
 from rota.queue.steps import NEVER
 
@@ -161,7 +162,7 @@ class _Loader:
 
     def _may_be_waiting(self, job: Any) -> bool:
         """Returns whether an open job in the fixture of an older release may wait at a step or for other jobs."""
-        if job.run_after.year >= NEVER.year - 1 and job.key_stage not in ("order", "limit"):
+        if job.run_after.year >= NEVER.year - 1 and job.key_stage not in KEY_WAITS:
             return True
         if job.started_at is None:
             return False
@@ -229,6 +230,10 @@ def _row_of(job: Any, dump: Dump, columns: Mapping[str, str]) -> Row:
     for name in ("lease_generation", "set_aside_for"):
         row.pop(name, None)
     row["run_after"] = row.pop("set_aside_due", row["run_after"])
-    if job.state == "queued" and row.pop("key_stage") in ("order", "limit"):
+    if job.state == "queued" and row.pop("key_stage") in KEY_WAITS:
         row["run_after"] = row.pop("parked_at", job.created_at)
+    # The fixture of an older release has no serial key.
+    queued_key = job.dedupe_key if job.dedupe_scope == "queued" else row.get("replace_key")
+    if queued_key is not None:
+        row.setdefault("serial_key", f"queued:{queued_key}")
     return row

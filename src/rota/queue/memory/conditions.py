@@ -13,6 +13,7 @@ from rota.queue.job import Admitted, JobRow, State
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.serial_keys import job_ahead
 from rota.queue.steps import NEVER
 
 
@@ -36,12 +37,12 @@ class MemoryConditions:
         """Lets jobs start whose order key and key limit allow it, and ends those that are past their deadline."""
         at = self._rows.time(now)
         expired = self._expire(at)
+        kinds = self._examine_serial_keys(at)
         keyed = [row for row in self._rows.queued() if _has_key(row)]
         for row in keyed:
             if row.key_stage is None and row.run_after <= at:
                 first_stage = "order" if row.order_key else "limit"
                 self._park(row, first_stage)
-        kinds = []
         if keyed:
             kinds += self._admit_in_order(at)
             kinds += self._admit_within_limits(at)
@@ -80,6 +81,24 @@ class MemoryConditions:
             run_after = self._rows.parked_at.get(job_id, row.run_after)
             self._batches.end_job(row, State.EXPIRED, at, last_error=error, run_after=run_after)
         return late
+
+    def _examine_serial_keys(self, at: datetime) -> list[str]:
+        """Parks the due jobs that wait for another one of their serial key, and releases those that need not.
+
+        Returns the kinds of the jobs that may start.
+        """
+        kinds = []
+        for row in self._rows.queued():
+            if row.id not in self._rows.serial_keys or row.id in self._rows.turns:
+                continue
+            waits = job_ahead(self._rows, row, at) is not None
+            if waits and row.key_stage is None and row.run_after <= at:
+                self._park(row, "serial")
+            elif not waits and row.key_stage == "serial":
+                self._rows.write(row, key_stage=None, run_after=self._rows.parked_at.pop(row.id))
+                if not _has_key(row):
+                    kinds.append(row.kind)
+        return kinds
 
     def _admit_in_order(self, at: datetime) -> list[str]:
         """Gives each free order key to its first job. Returns the kinds of the jobs that may start."""
@@ -156,9 +175,9 @@ class MemoryConditions:
         return row.kind
 
 
-def may_start(row: JobRow, at: datetime) -> bool:
+def may_start(rows: MemoryRows, row: JobRow, at: datetime) -> bool:
     """Returns whether the conditions of a due job let a worker of all queues claim it."""
-    if _is_late(row, at):
+    if _is_late(row, at) or job_ahead(rows, row, at) is not None:
         return False
     return row.key_stage is not None or not _has_key(row)
 

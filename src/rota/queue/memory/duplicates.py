@@ -50,6 +50,16 @@ class MemoryDuplicates:
             return False
         return not self._has_job_between(row, new_id)
 
+    def leaves_open_key(self, row: JobRow) -> bool:
+        """Takes its open key from a job that was cancelled and has not stopped yet. Returns whether it did."""
+        is_cancelled = row.cancel_asked_at is not None or row.compensation_asked_at is not None
+        if row.dedupe_scope is not Scope.OPEN or not is_cancelled or row.dedupe_key == key_of(row.kind):
+            return False
+        self._rows.serial_keys[row.id] = f"{Scope.OPEN}:{row.dedupe_key}"
+        self._rows.serial_turns[row.id] = True
+        self._rows.write(row, dedupe_key=None, dedupe_scope=None)
+        return True
+
     def check_merged(self, jobs: Sequence[NewJob]) -> None:
         """Raises `PayloadError` if a merge would make a payload too large. It changes no job."""
         keys = {job.dedupe.key for job in jobs if job.dedupe and job.dedupe.twin is OnDuplicate.MERGE}
@@ -85,8 +95,11 @@ class MemoryDuplicates:
         if dedupe.twin is not OnDuplicate.KEEP:
             self._rows.note_key(row.id, dedupe, new_id)
             row = self._change(row, job, dedupe, at)
-        elif row.id in self._rows.tenant_from and job.tenant not in (None, row.tenant):
-            row = self._rows.write(row, tenant=None)
+        else:
+            if row.id in self._rows.tenant_from and job.tenant not in (None, row.tenant):
+                row = self._rows.write(row, tenant=None)
+            if row.dedupe_key != key_of(row.kind):
+                row = self._rows.write(row, priority=max(row.priority, job.priority or 0))
         has_deadline = row.expires_at or row.id in self._rows.expires_s
         if has_deadline and row.started_at is None and row.dedupe_key != key_of(row.kind):
             self._extend(row, job, at)
@@ -95,6 +108,7 @@ class MemoryDuplicates:
         """Makes a job that has just been requeued wait for its queued duplicate, if that does its work."""
         if self._takes_over(row, twin, finish):
             self._rows.stand_ins[row.id] = twin.id
+            self._rows.serial_turns[row.id] = False
             self._rows.write(self._rows.open[row.id], run_after=at, expires_at=None)
             self._dependencies.add(row.id, [twin.id])
             self._dependencies.hold(row.id)
@@ -103,7 +117,7 @@ class MemoryDuplicates:
         """Returns whether a job that asks for another run is done instead, because its queued duplicate is that run."""
         if finish.outcome is not Outcome.AGAIN:
             return False
-        twin = self._rows.queued_duplicate(row)
+        twin = self._rows.queued_duplicate(row, again=True)
         if twin is None:
             return False
         waiting = [row.id]
@@ -154,11 +168,10 @@ class MemoryDuplicates:
         newer_columns = _newer_columns(job)
         if dedupe.twin is OnDuplicate.MERGE:
             payload, notes = _merged(row, job)
-            progress = row.progress
         else:
             payload = job.payload
             notes = job._payload_notes
-            progress = self._rows.progress_for(row, payload)
+        progress = self._rows.progress_for(row, payload, is_merged=dedupe.twin is OnDuplicate.MERGE)
         tenant = job.tenant if job.tenant == row.tenant else None
         self._rows.received_notes.pop(row.id, None)
         return self._rows.write(
@@ -201,7 +214,7 @@ def _changed_run_after(row: JobRow, dedupe: Dedupe, due: datetime) -> datetime:
         if dedupe.window_s is None:
             return due
         return min(due, after(row.created_at, dedupe.window_s))
-    if row.key_stage in ("order", "limit"):
+    if row.key_stage not in (None, "admitted"):
         return row.run_after  # It stays parked.
     return min(row.run_after, due)
 

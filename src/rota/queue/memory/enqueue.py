@@ -14,7 +14,7 @@ from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope,
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.duplicates import MemoryDuplicates, deadline, due_at
 from rota.queue.memory.placeholders import placeholder_for
-from rota.queue.memory.rows import REPLACING, LastRun, MemoryRows, after
+from rota.queue.memory.rows import LastRun, MemoryRows, after
 from rota.queue.new_job import values_of
 
 
@@ -78,7 +78,6 @@ class MemoryEnqueue:
     def _add(self, job: NewJob, job_id: JobId, at: datetime) -> Enqueued:
         if job.run_after is not None:
             self._rows.on_run_after(job.run_after)
-        passed = None
         if job.dedupe is not None:
             holder_id = self.key_holder(job.dedupe, at)
             if holder_id is not None:
@@ -86,22 +85,24 @@ class MemoryEnqueue:
                 if holder is None:
                     return Enqueued(holder_id, created=False)  # Some keys outlive their job.
                 way = job.dedupe.twin
-                if job.dedupe.scope is not Scope.QUEUED or self.duplicates.can_stand_in(holder, job, way, job_id):
+                if job.dedupe.scope is Scope.QUEUED and not self.duplicates.can_stand_in(holder, job, way, job_id):
+                    # The holder cannot do the work of the new job, which gets the key instead.
+                    self._rows.write(holder, dedupe_key=None, dedupe_scope=None)
+                elif not self.duplicates.leaves_open_key(holder):
                     self.duplicates.apply(holder, job, job.dedupe, job_id, at)
                     return Enqueued(holder_id, created=False)
-                # The holder cannot do the work of the new job, which gets the key instead.
-                self._rows.write(holder, dedupe_key=None, dedupe_scope=None)
-                if _must_run_after(holder, job, way):
-                    passed = holder.id
             self._store_key(job_id, job.dedupe, at)
         self._insert(job, job_id, at)
-        if job.after or passed:
-            self._dependencies.hold_new(job_id, job, at, passed=passed)
+        if job.after:
+            self._dependencies.hold_new(job_id, job, at)
         return Enqueued(job_id, created=True)
 
     def _store_key(self, job_id: JobId, dedupe: Dedupe, at: datetime) -> None:
         self._rows.note_key(job_id, dedupe, job_id)
-        if dedupe.scope is Scope.FOREVER:
+        serial_key = f"{dedupe.scope}:{dedupe.key}"
+        if dedupe.scope is Scope.QUEUED or (dedupe.scope is Scope.OPEN and self._rows.of_serial_key(serial_key)):
+            self._rows.serial_keys[job_id] = serial_key
+        elif dedupe.scope is Scope.FOREVER:
             self._rows.forever[dedupe.key] = job_id
         elif dedupe.scope is Scope.THROTTLE:
             self.throttled[dedupe.key] = (job_id, after(at, dedupe.window_s or 0.0))
@@ -155,13 +156,6 @@ class MemoryEnqueue:
             if row.dedupe_key == dedupe.key and row.dedupe_scope == dedupe.scope:
                 return row.id
         return None
-
-
-def _must_run_after(holder: JobRow, job: NewJob, way: OnDuplicate) -> bool:
-    """Returns whether a new job must wait for the job that it was meant to replace, so that its payload runs last."""
-    replaces = way in REPLACING and holder.kind == job.kind
-    shares_order_key = holder.order_key == values_of(job).get("order_key", "")
-    return replaces and not shares_order_key
 
 
 def _validation_error(job: NewJob) -> str | None:

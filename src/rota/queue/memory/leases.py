@@ -365,10 +365,14 @@ class MemoryLeases:
     def _due(self, request: ClaimRequest, at: datetime) -> list[JobRow]:
         """Returns the jobs that a claim may take, in queue order."""
         of_kind = [row for row in self._fleet.unpaused(at) if row.kind == request.kind]
-        due = [row for row in of_kind if row.run_after <= at and may_start(row, at)]
+        due = [row for row in of_kind if row.run_after <= at and may_start(self._rows, row, at)]
         if request.lowest is not None:
             due = [row for row in due if row.priority >= request.lowest]
-        return sorted(due, key=_queue_order)
+        # Two jobs of one serial key may be free to start, but the first claim takes the turn.
+        first: dict[str | JobId, JobRow] = {}
+        for row in sorted(due, key=_queue_order):
+            first.setdefault(self._rows.serial_keys.get(row.id, row.id), row)
+        return list(first.values())
 
     def _lease(self, row: JobRow, request: ClaimRequest, holder: Holder, at: datetime) -> ClaimedJob:
         self._steps.resume(row.id)
@@ -439,7 +443,7 @@ class MemoryLeases:
 
     def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
         """Requeues a leased job. If a queued duplicate does its work, it waits for that."""
-        twin = self._rows.queued_duplicate(row)
+        twin = self._rows.queued_duplicate(row, again=changes.get("again", False))
         self._rows.requeue(row, at, **changes)
         if twin:
             self._enqueuer.duplicates.hand_over(row, twin, finish, at)

@@ -21,6 +21,7 @@ from rota.queue.memory.compensation import CompensationRequest
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 REPLACING: Final = (OnDuplicate.REPLACE, OnDuplicate.DEBOUNCE)
+_MISSING = sentinel("_MISSING")
 _LIMIT_COLUMNS: Final = attrgetter("priority", "queue", "tenant", "limit_key", "key_concurrency", "key_rate_count")
 """The columns that decide whether a job gets a slot of its limit key."""
 
@@ -46,6 +47,7 @@ class MemoryRows:
         compensation_requests: The cancellations of those that are open.
         cancelled_parents: The jobs that were cancelled with their children, each with the reason.
         turns: The jobs that hold their order key.
+        serial_keys, serial_turns: As in the columns serial_key and serial_turn.
         stand_ins: For each open job that has left its work to a duplicate, that duplicate.
         received_notes: As in the column of that name.
         skipped: The failed jobs that do not block their order key.
@@ -74,6 +76,8 @@ class MemoryRows:
         self.compensation_requests: dict[JobId, CompensationRequest] = {}
         self.cancelled_parents: dict[JobId, str] = {}
         self.turns: set[JobId] = set()
+        self.serial_keys: dict[JobId, str] = {}
+        self.serial_turns: dict[JobId, bool] = {}
         self.stand_ins: dict[JobId, JobId] = {}
         self.received_notes: dict[JobId, str] = {}
         self.skipped: set[JobId] = set()
@@ -115,6 +119,8 @@ class MemoryRows:
         )
         if claimed:
             self.last_runs.pop(row.id, None)
+            if row.id in self.serial_keys:
+                self.serial_turns[row.id] = True
         if row.key_stage is not None and row.key_stage == new.key_stage:
             new = self._keyed_job_changed(row, new)
         if row.state in ENDED:
@@ -123,6 +129,10 @@ class MemoryRows:
         self.ended.pop(row.id, None)
         if new.state in ENDED:
             new = replace(new, compensation_asked_at=None, expires_at=None, key_stage=None)
+            scope, _, key = self.serial_keys.get(row.id, "").partition(":")
+            if scope == Scope.OPEN:
+                # It may have left the key to its successor.
+                new = replace(new, dedupe_key=key, dedupe_scope=Scope.OPEN)
             self.ended[row.id] = new
             self._clear_open_columns(row.id)
         else:
@@ -133,6 +143,7 @@ class MemoryRows:
     def _clear_open_columns(self, job_id: JobId) -> None:
         """Deletes what is stored only for an open job."""
         self.turns.discard(job_id)
+        self.serial_turns.pop(job_id, None)
         if self.stand_ins.pop(job_id, None):
             self.skipped.add(job_id)  # A job that ends with its duplicate does not block its order key.
         else:
@@ -157,9 +168,10 @@ class MemoryRows:
         if dedupe.twin in REPLACING:
             self.replace_keys[job_id] = dedupe.key
 
-    def progress_for(self, row: JobRow, payload: str | None) -> str | None:
-        """Returns the progress of a job whose payload is replaced. It is a position in the old one."""
-        if json.loads(payload or "{}") == json.loads(row.payload or "{}"):
+    def progress_for(self, row: JobRow, payload: str | None, *, is_merged: bool = False) -> str | None:
+        """Returns the progress of a job whose payload changes. It is a position in the old one."""
+        old, new = json.loads(row.payload or "{}"), json.loads(payload or "{}")
+        if _only_appends(old, new) if is_merged else old == new:
             return row.progress
         self.again_progress.pop(row.id, None)
         return None
@@ -191,6 +203,9 @@ class MemoryRows:
         if request is not None and request.epoch >= first_epoch:
             changes["run_after"] = at
             self.wake([row.kind], at)
+        if again and row.id in self.serial_turns:
+            kinds = {other.kind for other in self.of_serial_key(self.serial_keys[row.id])}
+            self.serial_turns[row.id] = row.id in self.replace_keys and kinds == {row.kind}
         if self.queued_duplicate(row):
             changes.update(dedupe_key=None, dedupe_scope=None)
         expires_at = row.expires_at if row.started_at is None else None
@@ -202,14 +217,37 @@ class MemoryRows:
             return after(start, self.expires_s[row.id])
         return row.expires_at
 
-    def queued_duplicate(self, row: JobRow) -> JobRow | None:
-        """Returns the queued job that has the queued-scope key of a running one."""
-        if row.dedupe_scope is not Scope.QUEUED:
+    def queued_duplicate(self, row: JobRow, *, again: bool = False) -> JobRow | None:
+        """Returns the queued job that has the queued-scope key of a running one.
+
+        After `rota.Again`, a replace key counts even if the job's steps have released it.
+        """
+        if row.dedupe_scope is Scope.QUEUED:
+            key = row.dedupe_key
+        elif again and row.id in self.replace_keys:
+            key = self.replace_keys[row.id]
+        else:
             return None
         for other in self.queued():
-            if other.dedupe_key == row.dedupe_key and other.dedupe_scope == Scope.QUEUED:
+            if other.dedupe_key == key and other.dedupe_scope == Scope.QUEUED:
                 return other
         return None
+
+    def of_serial_key(self, key: str | None) -> list[JobRow]:
+        """Returns the open jobs of a serial key, the oldest first."""
+        if key is None:
+            return []
+        return [self.open[job_id] for job_id in sorted(self.open) if self.serial_keys.get(job_id) == key]
+
+    def serial_followers(self, job_id: JobId) -> list[JobId]:
+        """Returns the unstarted jobs that wait for an open job because they have its serial key."""
+        turn = self.serial_turns.get(job_id)
+        if turn is False:
+            return []
+        unstarted = [
+            row.id for row in self.of_serial_key(self.serial_keys.get(job_id)) if row.id not in self.serial_turns
+        ]
+        return [other for other in unstarted if turn or other > job_id]
 
     def find(self, job_id: JobId) -> JobRow | None:
         """Returns the row of an open or ended job."""
@@ -253,6 +291,17 @@ class MemoryRows:
     def time(self, now: datetime | None) -> datetime:
         """Returns `now` if the caller gave one, and the clock's time otherwise."""
         return self._clock() if now is None else now
+
+
+def _only_appends(earlier: Any, merged: Any) -> bool:
+    """Returns whether a merge has only added items to lists."""
+    if isinstance(merged, list):
+        if isinstance(earlier, list):
+            return merged[: len(earlier)] == earlier
+        return earlier is None or earlier is _MISSING
+    if isinstance(merged, dict) and isinstance(earlier, dict):
+        return all(_only_appends(earlier.get(key, _MISSING), merged.get(key, _MISSING)) for key in earlier | merged)
+    return bool(earlier == merged)
 
 
 def after(at: datetime, seconds: float) -> datetime:

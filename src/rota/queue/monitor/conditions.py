@@ -13,7 +13,7 @@ from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.advice import Advice, Remedy, see_job
 from rota.queue.monitor.keys import limit_command
 lazy from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
-lazy from rota.queue.monitor.facts import Facts, KeyUse
+lazy from rota.queue.monitor.facts import Facts, JobAhead, KeyUse
 lazy from rota.queue.monitor.health import Check, Level
 
 WAITING_MAX: Final = 10_000
@@ -58,6 +58,21 @@ def key_blockers(facts: Facts) -> Iterator[Blocker]:
         yield _order_blocker(job, uses)
     elif job.key_stage == "limit":
         yield _limit_blocker(job, uses)
+    elif job.key_stage == "serial" and facts.job_ahead is None:
+        yield Blocker(
+            "unique_key", "The earlier job of its unique key has ended. The next poll of any worker acts on that."
+        )
+
+
+def unique_key_blocker(ahead: JobAhead) -> Blocker:
+    """Returns the blocker of a job that waits for another one with the same unique key."""
+    words = f"It waits for job {ahead.id}, because the jobs of the unique key {ahead.unique_key} run one at a time."
+    states = {
+        "leased": "That job is running.",
+        "queued": "That job comes first, and is not running.",
+        "stopping": "That job was cancelled, and may run until its lease expires.",
+    }
+    return Blocker("unique_key", words, details=[states[ahead.state]], opens=see_job(ahead.id))
 
 
 def _order_blocker(job: JobRow, uses: Sequence[KeyUse]) -> Blocker:

@@ -22,7 +22,7 @@ from rota.queue.monitor.blockers import (
     quoted,
     tries_left,
 )
-from rota.queue.monitor.conditions import deadline_of, key_blockers
+from rota.queue.monitor.conditions import deadline_of, key_blockers, unique_key_blocker
 from rota.queue.monitor.facts import AHEAD_MAX, RIVALS_MAX, Facts, seconds_ago
 from rota.queue.monitor.wait_blockers import cycle_blocker, wait_blockers
 from rota.queue.monitor.waits import awaited_key
@@ -80,7 +80,7 @@ def _compensating(job: JobRow) -> Blocker:
 def _explain_state(facts: Facts) -> Explanation:
     if facts.job.state is not State.QUEUED:
         return _explain_running_or_ended(facts)
-    if facts.waiting is not None or awaited_key(facts.job):
+    if facts.waiting is not None or facts.job_ahead is not None or awaited_key(facts.job):
         return _explain_waiting(facts)
     return _explain_queued(facts)
 
@@ -92,7 +92,9 @@ def _explain_waiting(facts: Facts) -> Explanation:
     if facts.job.key_stage == "limit":
         left_out = SELF_CLEARING - _GIVE_UP_KEY
     lasting = [blocker for blocker in blockers_of(facts) if blocker.code not in left_out]
-    waits = key_blockers(facts) if facts.waiting is None else wait_blockers(facts, facts.waiting)
+    waits = list(key_blockers(facts) if facts.waiting is None else wait_blockers(facts, facts.waiting))
+    if facts.job_ahead is not None:
+        waits.append(unique_key_blocker(facts.job_ahead))
     return Explanation(headline(facts.job, waiting=True), [*waits, *lasting])
 
 

@@ -212,6 +212,15 @@ class TargetFacts:
 
 
 @dataclass(frozen=True, slots=True)
+class JobAhead:
+    """The job with the same unique key that has to end first. Its state is `queued`, `leased` or `stopping`."""
+
+    id: JobId
+    state: str
+    unique_key: str
+
+
+@dataclass(frozen=True, slots=True)
 class KeyUse:
     """A job or a rate that holds a key. See why_key.sql."""
 
@@ -263,6 +272,7 @@ class Facts:
         rivals: The kinds that share a worker's concurrency with its kind, and have jobs of a higher priority.
         target: For a webhook delivery: its target.
         key_uses: For a job that is parked: the first jobs that hold its key.
+        job_ahead: The job that it waits for because they have the same unique key.
         cycle: Jobs that wait for each other, and so keep it waiting.
         end: For a job that has ended: what decides the advice.
     """
@@ -285,6 +295,7 @@ class Facts:
     rivals: Sequence[RivalKind] = ()
     target: TargetFacts | None = None
     key_uses: Sequence[KeyUse] = ()
+    job_ahead: JobAhead | None = None
     cycle: Cycle | None = None
     end: EndFacts = field(default_factory=EndFacts)
     unread: int = 0

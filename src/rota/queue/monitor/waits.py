@@ -34,7 +34,11 @@ WAIT_TYPES: Final[Mapping[str, WaitType]] = {
     WaitType.AFTER: WaitType.AFTER,
 }
 """What a job waits for at each type of step."""
-KEY_WAITS: Final = {"order": "the earlier jobs of its order key", "limit": "the limit of its key"}
+KEY_WAITS: Final = {
+    "serial": "an earlier job of its unique key",
+    "order": "the earlier jobs of its order key",
+    "limit": "the limit of its key",
+}
 """What a job waits for at each `key_stage`."""
 _UNNAMED: Final = {
     WaitType.SIGNAL: "a signal",

@@ -10,8 +10,7 @@ from rota.queue.job import JobRow, State
 from rota.queue.monitor.conditions import WAITING_MAX, BlockedKey, UnservedQueue, examine_conditions
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.monitor.waits import awaited_key
-lazy from rota.queue.monitor.facts import EndFacts, KeyUse
+lazy from rota.queue.monitor.facts import EndFacts, JobAhead, KeyUse
 lazy from rota.queue.monitor.health import Check
 
 NAMED_MAX: Final = 3
@@ -20,7 +19,7 @@ NAMED_MAX: Final = 3
 
 async def key_uses(database: Database, job: JobRow) -> list[KeyUse]:
     """Returns the first jobs that hold the key for which this job is parked."""
-    if awaited_key(job) is None:
+    if job.key_stage not in ("order", "limit"):
         return []
     key = job.order_key if job.key_stage == "order" else job.limit_key
     return await uses_of_key(
@@ -31,6 +30,14 @@ async def key_uses(database: Database, job: JobRow) -> list[KeyUse]:
         rate_count=job.key_rate_count,
         now=job.now,
     )
+
+
+async def job_ahead(database: Database, job: JobRow) -> JobAhead | None:
+    """Returns the job that has to end before this one may start, because they have the same unique key."""
+    if job.state is not State.QUEUED:
+        return None
+    rows = await monitor_statements(database).fetch("why_serial_key.sql", job.id, job.now)
+    return JobAhead(**rows[0]) if rows else None
 
 
 async def uses_of_key(

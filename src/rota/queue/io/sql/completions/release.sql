@@ -2,7 +2,8 @@
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
 -- gives up the key, and waits for that duplicate if it does its work (continuing_job).
 -- After a successful run it ends as done instead if nothing waits for it, because the duplicate may repeat forever.
--- A job with a new payload leaves its work only to a duplicate that would have replaced that payload.
+-- A job with a new payload leaves its work only to a duplicate that would have replaced that payload. One with a replace
+-- key does so after a successful run even if its steps have released the key.
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
 -- sooner. A job that runs again loses its steps. A job that has started at most once (record_start.sql) fails
 -- instead. A handler that has paused or succeeded clears its job of the suspicion of crashes.
@@ -19,7 +20,7 @@
 --   text[] (for last_error), $progress jsonb[], $progress_steps integer[], $queues text[], and $payloads jsonb[] with
 --   their $notes text[].
 --   $tries_kept integer (per job), $holder text (null: any holder), $now timestamptz or null, $had_duplicate boolean: a
---   unique violation has shown that a duplicate was queued, even if it has been claimed since.
+--   unique violation has shown that a duplicate was queued, even if it has been cancelled since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
 -- Locks: the rows, in id order, like renew.sql and finish.sql; the steps that are cleared or waited for.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
@@ -65,7 +66,7 @@ WITH given AS MATERIALIZED (
            CASE WHEN given.waits_for IS NOT NULL
                 THEN :"schema".suspend_at(given.id, given.epoch, locked.kind, given.waits_for, given.now) END AS due_at
     FROM given CROSS JOIN LATERAL (
-        SELECT CASE WHEN o.dedupe_scope = 'queued'
+        SELECT CASE WHEN o.dedupe_scope = 'queued' OR given.afresh AND o.replace_key IS NOT NULL
                     THEN :"schema".continuing_job(o.id, $had_duplicate::boolean, given.afresh AND given.payload IS NULL)
                END AS continuing_job,
                o.cancel_asked_at, o.batch_id, o.started_at, o.heartbeat_at, o.leased_by,
@@ -108,6 +109,8 @@ WITH given AS MATERIALIZED (
         solo_crashes = CASE WHEN NOT held.cleared THEN j.solo_crashes END,
         tries = CASE WHEN held.afresh THEN 0 WHEN held.progressed THEN 1 - held.uncounted
                      ELSE greatest(j.tries - held.uncounted, 0) END,
+        serial_turn = CASE WHEN held.afresh AND j.serial_turn THEN :"schema".keeps_turn(j.serial_key, j.kind, j.replace_key)
+                           ELSE j.serial_turn END,
         again_epoch = CASE WHEN held.afresh THEN held.epoch ELSE j.again_epoch END,
         run_after = CASE WHEN held.compensates_now THEN held.now
                          ELSE coalesce(least(held.due_at, held.now + make_interval(secs => held.wait_s)), j.run_after)

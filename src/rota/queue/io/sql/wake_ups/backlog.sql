@@ -12,7 +12,7 @@ WITH conditions AS MATERIALIZED (
     SELECT o.kind,
            count(*) FILTER (WHERE o.state = 'leased') AS running,
            count(*) FILTER (WHERE o.state = 'queued' AND (
-               o.run_after <= now() OR o.key_stage IN ('order', 'limit') OR o.set_aside_due <= now())) AS due,
+               o.run_after <= now() OR o.key_stage <> 'admitted' OR o.set_aside_due <= now())) AS due,
            count(*) FILTER (WHERE CASE
                WHEN o.state <> 'queued' THEN false
                WHEN o.kind = 'rota.webhook' AND o.payload ->> 'target' = ANY ($5::text[]) THEN false

@@ -1,0 +1,15 @@
+-- Finds the jobs of a serial key, and gives one to the jobs that are open or may be retried. It waits for no worker: a job
+-- that is locked at this moment gets none.
+-- routines: d838f7a8aa
+
+CREATE INDEX open_jobs_serial_key ON :"schema".open_jobs (serial_key, serial_turn, id) WHERE serial_key IS NOT NULL;
+
+UPDATE :"schema".ended_jobs AS j SET serial_key = 'queued:' || coalesce(j.dedupe_key, j.replace_key)
+WHERE j.id IN (SELECT e.id FROM :"schema".ended_jobs AS e
+               WHERE e.state <> 'done' AND (e.dedupe_scope = 'queued' OR e.replace_key IS NOT NULL)
+               FOR NO KEY UPDATE SKIP LOCKED);
+UPDATE :"schema".open_jobs AS j
+SET serial_key = 'queued:' || coalesce(j.dedupe_key, j.replace_key),
+    serial_turn = CASE WHEN j.lease_epoch > 0 THEN j.has_turn IS NOT FALSE END
+WHERE j.id IN (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.dedupe_scope = 'queued' OR o.replace_key IS NOT NULL
+               FOR NO KEY UPDATE SKIP LOCKED);
