@@ -38,6 +38,12 @@ BEGIN
 END
 $$;
 
+-- Its add_jobs calls this, and `passed` is null.
+CREATE FUNCTION :"schema".hold_job(job_id uuid, after uuid[], if_failed text, passed uuid) RETURNS void
+    LANGUAGE sql AS $$
+    SELECT :"schema".hold_after(array_fill(1, ARRAY[cardinality(after)]), after, ARRAY[if_failed], ARRAY[job_id], '{t}')
+$$;
+
 -- Its set_schedule calls this.
 CREATE FUNCTION :"schema".store_schedule(given :"schema".schedules, payload jsonb, at timestamptz)
     RETURNS :"schema".schedules LANGUAGE sql AS $$ SELECT * FROM :"schema".put_schedule(given, payload, at, false) $$;

@@ -22,7 +22,7 @@
 -- Those that the fastest paths of a success keep. The others matter only to a retry.
 :success_columns =
     id, created_at, started_at, heartbeat_at, lease_epoch, kind, place, leased_by, execution_id, payload, batch_id,
-    tenant_from, payload_notes, replace_key, :each_kept({name})
+    tenant_from, payload_notes, replace_key, serial_key, :each_kept({name})
 
 -- The job j as a ClaimedJob, with Unix timestamps, which are limited as in `clamped`.
 :claimed_columns =
@@ -169,6 +169,12 @@
     CASE WHEN {steps} < 8 THEN 'infinity'
          WHEN {steps} < (SELECT pg_relation_size(format('%I.{index}', :'schema')) / (4 * 8192)) THEN 'infinity'
          ELSE {due_by} END
+
+-- The job that has to end before this queued one may start, because they have the same serial key, or null.
+:job_ahead(job, now) =
+    CASE WHEN {job}.serial_key IS NOT NULL THEN :"schema".job_ahead(
+        {job}.serial_key, {job}.id, {job}.serial_turn, {job}.has_turn OR {job}.key_stage = 'admitted',
+        coalesce({job}.parked_at, {job}.run_after), {now}) END
 
 -- Whether the ended job e blocks its order key: it has failed, and no operator has skipped it.
 :blocks_key =

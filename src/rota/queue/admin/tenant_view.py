@@ -35,6 +35,7 @@ _REWORDED: Final = {
     "no_service": Blocker("no_service", "No connected exec server offers the services that its task needs."),
     "webhook_backoff": Blocker("webhook_backoff", "Its webhook target is backing off."),
     "webhook_rate": Blocker("webhook_rate", "Its webhook target has a rate limit."),
+    "unique_key": Blocker("unique_key", "It waits for an earlier job with its unique key."),
     "order_key": Blocker("order_key", "It waits for the earlier jobs of its order key."),
     "order_blocked": Blocker("order_blocked", "An earlier job of its order key has failed, and blocks the key."),
     "key_limit": Blocker("key_limit", "It waits for the limit of its key."),

@@ -182,6 +182,7 @@ class MemoryDependencies:
                 continue
             seen.add(waiting)
             unseen += self._dependents.get(waiting, ())
+            unseen += self._rows.serial_followers(waiting)
             if waiting in next_in_order:
                 unseen.append(next_in_order[waiting])
         return dependent in seen
@@ -198,14 +199,9 @@ class MemoryDependencies:
                 return False
         return True
 
-    def hold_new(self, job_id: JobId, job: NewJob, at: datetime, *, passed: JobId | None = None) -> None:
-        """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed.
-
-        It also waits for the end of the job `passed`, in any state.
-        """
+    def hold_new(self, job_id: JobId, job: NewJob, at: datetime) -> None:
+        """Holds back a new job until the jobs of its `after` have ended, or cancels it if one has already failed."""
         self._after[job_id] = dict.fromkeys(job.after, not job.runs_after_failure)
-        if passed is not None:
-            self._after[job_id].setdefault(passed, False)
         self.add(job_id, self._after[job_id])
         self.hold(job_id)
         self.settle(job_id, at)
