@@ -3,7 +3,7 @@
 -- Rows: for each job that exists, facts text: rota.queue.history.retry_plan.RetryFacts as JSON. Results of steps are emptied.
 -- Locks: none.
 -- Index: the primary keys, the unique keys and ended_jobs_replace_key, one lookup per id regardless of statistics;
---   open_jobs_lease for a job with a replace key.
+--   open_jobs_serial_key for a job with a replace key.
 SELECT CAST(json_strip_nulls(json_build_object(
     'id', e.id, 'kind', e.kind, 'state', e.state, 'epoch', e.lease_epoch, 'for_runner', e.place <> 'worker',
     'now', coalesce(CAST($3 AS timestamptz), now()), 'run_after', :clamped(e.run_after),
@@ -23,7 +23,8 @@ SELECT CAST(json_strip_nulls(json_build_object(
              ORDER BY n.id DESC LIMIT 1)
             UNION ALL
             SELECT n.id FROM :"schema".open_jobs AS n
-            WHERE n.replace_key = e.replace_key AND n.id > e.id AND :unindexed(n.kind) = e.kind
+            WHERE n.serial_key = 'queued:' || e.replace_key AND n.replace_key IS NOT NULL
+              AND n.id > e.id AND :unindexed(n.kind) = e.kind
               AND (n.payload <> e.payload OR bounds.has_finished_steps) AND coalesce(n.tenant = e.tenant, true)
             UNION ALL
             SELECT e.deleted_newer_id WHERE e.deleted_newer_id IS NOT NULL
