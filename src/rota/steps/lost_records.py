@@ -3,7 +3,7 @@
 A spawn and a step with `conn=` are lost together with their effects, so only a replay can make up for them. Any other
 record only describes what has happened. A replay would repeat it, which is harmless unless a later step has taken
 effect and is not repeated, such as `load` after `truncate`, or the job resumes from later progress. So those records
-are stored again.
+are stored again. If a run cannot do that, `gaps` fails the replay.
 """
 
 from collections.abc import Collection, Mapping, Sequence

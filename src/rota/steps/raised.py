@@ -7,6 +7,7 @@ because the arguments of that call are unknown.
 import sys
 import types
 import typing
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -16,8 +17,8 @@ from uuid import UUID
 import msgspec
 from msgspec import Raw, Struct
 
-from rota.errors import LeaseLost, PayloadError, StepError
-from rota.queue.outcomes import HandlerOutcome
+from rota.errors import LeaseLost, NotNow, PayloadError, StepError
+from rota.queue.outcomes import GiveBack, HandlerOutcome, Snooze
 from rota.queue.payloads.classes import descendants, import_if_lazy
 from rota.queue.payloads.codec import check_size, cut_text, encode
 from rota.queue.payloads.scalars import are_equal
@@ -30,6 +31,8 @@ Raises = tuple[type[Exception], ...]
 
 _RESERVED: Final = (StepError, LeaseLost, *HandlerOutcome.__args__)
 """The exceptions that control a job, even if a step names one of their base classes."""
+POSTPONEMENTS: Final = (NotNow, Snooze, GiveBack)
+"""The exceptions that suspend a job at its step, unless `raises` has one of these classes or a subclass."""
 _STANDARD: Final = {
     cls.__name__: cls for cls in (bytes, tuple, set, frozenset, Decimal, UUID, date, datetime, timedelta)
 }
@@ -60,14 +63,31 @@ def checked_raises(name: str, raises: Any) -> Raises:
             raise StepError(
                 f"Step {name!r} has raises={raises!r:.80}; give a subclass of Exception, or a tuple of them."
             )
-        if issubclass(cls, _RESERVED):
+        if issubclass(cls, _RESERVED) and not issubclass(cls, POSTPONEMENTS):
             raise StepError(f"Step {name!r} cannot have {cls.__name__} in raises, because it controls the job.")
     return classes
 
 
 def is_outcome(error: BaseException, raises: Raises, *, postpones: bool) -> bool:
-    """Returns whether a step stores an exception. One that `postpones` the step must be named by its own class."""
-    return type(error) in raises if postpones else isinstance(error, raises) and not isinstance(error, _RESERVED)
+    """Returns whether a step stores an exception. `Exception` in `raises` does not name one that `postpones`."""
+    if postpones:
+        return any(isinstance(error, cls) and issubclass(cls, POSTPONEMENTS) for cls in raises) or type(error) in raises
+    return isinstance(error, raises) and not isinstance(error, _RESERVED)
+
+
+def uncaught_postponement(error: BaseException, stored: Mapping[str, Exception]) -> StepError | None:
+    """Returns the error for a task that has not caught the stored postponement of a step, which every run gets."""
+    if isinstance(error, BaseExceptionGroup):
+        return next(filter(None, (uncaught_postponement(one, stored) for one in error.exceptions)), None)
+    for name, postponement in stored.items():
+        if postponement is error:
+            refusal = StepError(
+                f"Step {name!r} has stored {type(error).__name__} as its outcome, so running the job again cannot "
+                "help. Catch it in the task, or remove it from raises, so that the step waits and is tried again."
+            )
+            refusal.__cause__ = error
+            return refusal
+    return None
 
 
 def encode_raised(name: str, error: BaseException, raises: Raises) -> tuple[str, str | None]:

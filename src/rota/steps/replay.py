@@ -13,6 +13,7 @@ from rota.formats.hints import ROTA
 from rota.model.ids import JobId
 from rota.queue.failures import Failure
 from rota.queue.steps import RESULTS_BYTES_MAX, STEPS_MAX, Step, StepState, StepType, StoredSteps
+from rota.steps.gaps import Gaps
 from rota.steps.position import Position
 from rota.steps.suspension import Suspension
 from rota.steps.turns import Turns
@@ -95,6 +96,11 @@ class Replay:
         self._numbers = itertools.count(1 + max([step.number or 0 for step in stored.steps], default=0))
         self._bytes = sum([_size(step.result) for step in stored.steps if step.result is not None])
         self._waits: dict[str, tuple[str, Failure | None] | None] = {}
+
+    @cached_property
+    def gaps(self) -> Gaps:
+        """The records that are missing among the stored steps."""
+        return Gaps(self.stored.values())
 
     @cached_property
     def last_epoch(self) -> int:

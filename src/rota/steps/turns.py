@@ -77,6 +77,10 @@ class Turns:
             self._hold(name, self.received if at_once else self._last)
         return self._held[name]
 
+    def take_again(self, name: str, turn: int) -> None:
+        """Gives a call the turn that it had before its record was rolled back."""
+        self._hold(name, turn)
+
     def exchange(self, name: str, other: str) -> None:
         """Exchanges the turns of two calls, neither of which is stored."""
         turn, other_turn = self._held[name], self._held[other]

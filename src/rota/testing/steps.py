@@ -1,5 +1,7 @@
 """The steps of jobs in an in-memory queue: what a run needs for them, and what a suspended job waits for."""
 
+import time
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from datetime import datetime
 from random import Random
@@ -12,6 +14,8 @@ from rota.queue.job import ClaimedJob
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.monitor.waits import Waiting, WaitType
 from rota.queue.steps import Failed, Rejected, Step, StepState, StepType, StepWrite, Succeeded, Uncommitted
+from rota.steps.io.connections import innermost_transaction, is_closed
+from rota.steps.io.transactions import PAUSE_S
 from rota.steps.tries import FailedTry
 from rota.testing.answers import NoAnswer
 from rota.worker.io.execution.ctx.borrowed import BorrowedConnection
@@ -29,6 +33,9 @@ _STATUSES: Final = """
     SELECT name, pg_xact_status(split_part(xact, '/', 2)::xid8) FROM unnest($1::text[], $2::text[]) AS g(name, xact)
     WHERE split_part(xact, '/', 1) = extract(epoch FROM pg_postmaster_start_time())::text"""
 
+CLOSING_S: Final = 10.0
+"""How long the server may take to abort the transaction of a connection that the handler has closed."""
+
 
 class NoDatabase(AssertionError):
     """A handler called `ctx.connection()` in a test that has named no database."""
@@ -42,6 +49,8 @@ class StepsOfRun(LocalSteps):
         self._errors: dict[str, BaseException] = {}
         self._memory = store
         self._xacts: dict[str, str] = {}
+        self._joined: dict[str, str] = {}
+        """The transaction or savepoint that would hold the record of each step with `conn=`."""
 
     async def write(self, write: StepWrite, *, blocking: bool) -> Step | Rejected:
         """Stores a write."""
@@ -51,22 +60,40 @@ class StepsOfRun(LocalSteps):
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
         """Marks the steps whose changes were rolled back. The test's database, if any, knows the transactions."""
-        borrowed, query = BorrowedConnection(self.host, self.job.id), (list(self._xacts), list(self._xacts.values()))
+        found = await self._uncommitted(self._xacts, blocking=blocking)
+        reopened = self._memory.check_transactions(self.job.lease, rolled_back + found.rolled_back).rolled_back
+        return Uncommitted(reopened, found.still_open)
+
+    async def write_on(self, conn: Any, write: Succeeded, *, blocking: bool) -> Step | Rejected:
+        """Stores a result at once. `check_commits` deletes it if the transaction is rolled back."""
+        if (xact := await innermost_transaction(conn)) is not None:
+            self._joined[write.name] = xact
+        return await self.write(write, blocking=blocking)
+
+    async def check_commits(self, conns: Mapping[str, Any], *, busy: Collection[str], blocking: bool) -> Uncommitted:
+        """Deletes the steps that were rolled back. The test's database, if any, knows the transactions."""
+        xacts = {name: self._joined[name] for name in conns if name in self._joined}
+        found = await self._uncommitted(xacts, blocking=blocking)
+        for _ in range(round(CLOSING_S / PAUSE_S)):
+            if not any(is_closed(conns[name]) for name in found.still_open):
+                break
+            time.sleep(PAUSE_S)  # noqa: ASYNC251 - the test's clock may be virtual
+            found = await self._uncommitted(xacts, blocking=blocking)
+        self._memory.roll_back(self.job.id, found.rolled_back)
+        return found
+
+    async def _uncommitted(self, xacts: Mapping[str, str], *, blocking: bool) -> Uncommitted:
+        borrowed, query = BorrowedConnection(self.host, self.job.id), (list(xacts), list(xacts.values()))
         rows = []
         with suppress(NoDatabase):
-            if blocking:
+            if xacts and blocking:
                 with borrowed as blocking_conn:
                     rows = blocking_conn.fetch(_STATUSES, *query)
-            else:
+            elif xacts:
                 async with borrowed as conn:
                     rows = await conn.fetch(_STATUSES, *query)
         aborted = [name for name, status in rows if status == "aborted"]
-        reopened = self._memory.check_transactions(self.job.lease, rolled_back + aborted).rolled_back
-        return Uncommitted(reopened, [name for name, status in rows if status == "in progress"])
-
-    async def write_on(self, conn: Any, write: Succeeded, *, blocking: bool) -> Step | Rejected:
-        """Stores a result at once, whatever becomes of the transaction."""
-        return await self.write(write, blocking=blocking)
+        return Uncommitted(aborted, [name for name, status in rows if status == "in progress"])
 
     def describe(self, error: BaseException) -> FailedTry | None:
         """Lets a mistake in the test pass through the step, so that it is not retried."""

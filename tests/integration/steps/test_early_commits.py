@@ -155,7 +155,7 @@ async def test_other_uses_of_a_session(bench, migrated_dsn):
         "rolls back": ("failed", 0, []),
     }
     expected = {(use, form): outcome for use, outcome in by_use.items() for form in FORMS}
-    expected |= {("forgets", "step"): ("done", 0, ["step not committed"]), ("forgets", "finish"): ("failed", 0, [])}
+    expected |= {("forgets", "step"): ("failed", 0, []), ("forgets", "finish"): ("failed", 0, [])}
     assert await outcomes(bench, flow, list(expected)) == expected
 
 

@@ -23,21 +23,6 @@ async def test_a_lost_child_is_spawned_again(bench, migrated_dsn, isolation, joi
     assert await bench.value("SELECT count(*) FROM rota.jobs WHERE parent_id = $1", job.id) == 1
 
 
-async def test_a_step_that_the_task_rolls_back_is_not_a_lost_record(bench):
-    @bench.app.job
-    async def flow(ctx):
-        bench.ran.append("flow")
-        await ctx.spawn("child", "other")
-        async with ctx.connection() as conn:
-            await conn.execute("BEGIN")
-            await ctx.step("undone", asyncio.sleep, 0, conn=conn)
-            await conn.execute("ROLLBACK")
-
-    async with working(bench.app):
-        await bench.app.result(await bench.app.enqueue(flow), timeout_s=WAIT_S)
-    assert bench.ran == ["flow"]
-
-
 @pytest.mark.ci
 async def test_a_run_that_waits_in_memory_notices_that_its_wait_is_gone(bench):
     @bench.app.job

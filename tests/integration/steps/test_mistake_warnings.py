@@ -20,7 +20,7 @@ PROGRAM = """
             price = ctx.step(f"price-{name}", lambda: decimal.Decimal("12.50"))
             conn = psycopg.connect(os.environ["ROTA_DSN"])
             conn.execute("SELECT 1")
-            ctx.step(f"book-{name}", lambda: conn.execute("INSERT INTO ledger VALUES (1)").rowcount, conn=conn)
+            ctx.step(f"book-{name}", conn.commit, conn=conn)
             conn.close()
             ctx.wait(name)
         return price * 2
@@ -35,19 +35,18 @@ PROGRAM = """
             price = await ctx.step(f"price-{name}", lambda: decimal.Decimal("12.50"))
             conn = psycopg.connect(os.environ["ROTA_DSN"])
             conn.execute("SELECT 1")
-            await ctx.step(f"book-{name}", lambda: conn.execute("INSERT INTO ledger VALUES (1)").rowcount, conn=conn)
+            await ctx.step(f"book-{name}", conn.commit, conn=conn)
             conn.close()
             await ctx.wait(name)
         return price * 2
 """
 TASKS = ("coroutine", "process", "thread")
-EVENTS = ("replay repeats an enqueue", "step not committed")
+EVENTS = ("replay repeats an enqueue", "transaction committed early")
 
 
 @pytest.mark.ci
 def test_each_job_warns_once_although_each_run_has_another_worker(site):
     site.write(PROGRAM)
-    site.sql("CREATE TABLE ledger (cents integer)")
     site.run(f"for task in {TASKS}: app.sync.enqueue(task)")
     logged = []
     for run, signal in enumerate((None, "a", "b", "c"), 1):
@@ -61,7 +60,6 @@ def test_each_job_warns_once_although_each_run_has_another_worker(site):
         logged += [json.loads(line) for line in (worker.out + worker.err).splitlines() if line.startswith("{")]
     assert site.outcomes("kind <> 'mail'") == [("done", "25.00")] * 3
     assert site.sql("SELECT count(*) FROM rota.jobs WHERE kind = 'mail'") == [(12,)]
-    assert site.sql("TABLE ledger") == []
     expected = [(task, event) for task in TASKS for event in EVENTS]
     assert sorted((line["kind"], line["event"]) for line in logged if line["event"] in EVENTS) == expected
     assert sorted(site.sql("SELECT kind, event FROM rota.job_logs JOIN rota.jobs ON id = job_id")) == expected

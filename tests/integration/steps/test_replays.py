@@ -47,16 +47,16 @@ def test_replays_keep_values_joins_row_locks_and_fallbacks(site):
         @app.job(max_tries=1)
         async def falls_back(ctx):
             with contextlib.suppress(rota.Snooze):
-                await ctx.step("later", fail, rota.Snooze(3600))
+                await ctx.step("later", fail, rota.Snooze(3600), raises=rota.Snooze)
             try:
-                await asyncio.gather(ctx.step("remote", fail, rota.NoSlot("busy", after_s=3600)))
+                await asyncio.gather(ctx.step("remote", fail, rota.NoSlot("busy", after_s=3600), raises=rota.NoSlot))
             except (rota.NoRunner, rota.NoSlot):
                 return "local"
 
         @app.job(max_tries=1, isolation="process")
         def falls_back_in_child(ctx):
             try:
-                ctx.step("remote", fail, rota.NoSlot("busy", after_s=3600))
+                ctx.step("remote", fail, rota.NoSlot("busy", after_s=3600), raises=rota.NotNow)
             except rota.NotNow:
                 return "local"
     """)

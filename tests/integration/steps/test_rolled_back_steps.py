@@ -128,7 +128,7 @@ async def test_a_sleep_in_the_transaction_fails_the_job_until_the_step_is_cleare
     assert await bench.value("SELECT count(xact_id) FROM rota.steps") == 0
 
 
-@pytest.mark.parametrize("ending", ["exception", "caught", "snooze", "step retry", "fail"])
+@pytest.mark.parametrize("ending", ["exception", "caught", "return", "finish_with", "snooze", "step retry", "fail"])
 async def test_other_rollbacks_fail_the_job_too(bench, ending):
     @bench.app.job(retry=RETRY)
     async def flow(ctx):
@@ -137,9 +137,14 @@ async def test_other_rollbacks_fail_the_job_too(bench, ending):
                 await ctx.step("book", *call)
                 if ending == "step retry":
                     await ctx.step("parse", int, "one")
-                raise {"snooze": rota.Snooze(0), "fail": rota.Fail("no"), "caught": KeyError()}.get(ending, OSError())
+                errors = {"snooze": rota.Snooze(0), "fail": rota.Fail("no"), "exception": OSError()}
+                raise errors.get(ending, KeyError())
         except KeyError:
-            await ctx.sleep("nap", 0.2)
+            if ending == "caught":
+                await ctx.sleep("nap", 0.2)
+            elif ending == "finish_with":
+                async with ctx.connection() as conn:
+                    await ctx.finish_with(conn)
 
     async with working(bench.app):
         job = await bench.app.enqueue(flow)

@@ -42,6 +42,7 @@ class FakeHost:
     holder = HOLDER
     last_progress = None
     written = None
+    steps = None
 
     def __init__(self, *follow_ups: NewJob) -> None:
         self.follow_ups: Sequence[NewJob] = follow_ups

@@ -138,7 +138,6 @@ async def test_a_lost_step_that_enqueued_the_job_of_a_join_runs_again(app):
 
         child = await ctx.step("add", add)
         lose_records(queue, ctx)
-        await ctx.step("note", lambda: None)
         return await ctx.join("join", [child])
 
     with in_memory(app, replay_steps=False) as queue:

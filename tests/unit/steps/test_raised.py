@@ -130,7 +130,7 @@ async def test_code_without_raises_gets_a_failed_step(app):
     assert (seen, len(calls)) == ([Declined, rota.StepFailed], 1)
 
 
-@pytest.mark.parametrize("raises", [[KeyError], KeyError(), BaseException, rota.Snooze, rota.StepError])
+@pytest.mark.parametrize("raises", [[KeyError], KeyError(), BaseException, rota.Retry, rota.StepError])
 async def test_an_invalid_option_is_refused(app, raises):
     @app.task
     async def flow():
@@ -176,9 +176,11 @@ def test_the_option_is_a_class_or_a_tuple_of_them():
         (rota.Fail(), Exception, False, False),
         (rota.NoSlot("busy", after_s=5), Exception, True, False),
         (rota.NoSlot("busy", after_s=5), rota.NoSlot, True, True),
+        (rota.NoSlot("busy", after_s=5), rota.NotNow, True, True),
+        (rota.NoSlot("busy", after_s=5), rota.ExecError, True, False),
     ],
 )
-def test_a_postponement_is_stored_only_if_its_own_class_is_named(error, raises, postpones, expected):
+def test_a_postponement_is_stored_only_if_a_postponement_is_named(error, raises, postpones, expected):
     assert is_outcome(error, (raises,), postpones=postpones) is expected
 
 

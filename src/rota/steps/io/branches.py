@@ -20,7 +20,7 @@ from msgspec import structs
 from rota.errors import LeaseLost, StepError
 from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
-from rota.queue.arguments.mistakes import Mistake, Warn
+from rota.queue.arguments.mistakes import Warn
 from rota.queue.failures import Failure
 from rota.queue.outcomes import Again, HandlerOutcome, Yielded
 from rota.queue.steps import WAITING, Order, Rejected, Step, StepState, StepType
@@ -28,13 +28,15 @@ from rota.steps.cancellation import instead_of_success
 from rota.steps.events import event_of
 from rota.steps.idle import Evict
 from rota.steps.io.call import Call
+from rota.steps.io.commits import Commits, used_twice
 from rota.steps.io.job_clock import PAUSE_S, JobClock
 from rota.steps.io.records import Records
 from rota.steps.io.repeated_logs import RepeatedLogs
 from rota.steps.io.scheduler import Scheduler
 from rota.steps.io.services import StepServices
 from rota.steps.io.timeouts import SleepFor
-from rota.steps.io.transactions import NOT_COMMITTED, Transactions
+from rota.steps.io.transactions import Transactions
+from rota.steps.raised import POSTPONEMENTS, uncaught_postponement
 from rota.steps.replay import Replay, check_type, recheck_in_s
 from rota.steps.suspension import Suspended, Suspension
 
@@ -51,7 +53,7 @@ class Branches:
         scheduler: The calls in progress.
         unstored: The abandonments and turns to store before the handler's next call continues, by name.
         transactions: The handler's transactions in which steps have written.
-        left_to_commit: The steps with `conn=` that are recorded in a transaction of the handler.
+        commits: The steps with `conn=` that are recorded in a transaction of the handler.
         records: The steps that this run has stored.
         warn: Reports a likely mistake.
         logs: The log records that an earlier run may have logged.
@@ -72,8 +74,8 @@ class Branches:
         )
         self.unstored: dict[str, Order] = {}
         self.transactions = Transactions(services)
-        self.left_to_commit: list[str] = []
-        self.records = Records(services, self.clock, self.left_to_commit)
+        self.commits = Commits(services)
+        self.records = Records(services, self.clock, self.commits.joined)
         self.warn = warn
         self.logs = RepeatedLogs(is_replay=bool(services.job._has_steps))
         self.cancelled: str | None = None
@@ -85,6 +87,10 @@ class Branches:
         self._owed: dict[asyncio.Task[Any], int] = {}
         """The tasks whose cancellation a replayed call has ignored, each with its count of cancellations."""
         self._suspension: Suspension | None = None
+        self._waits_for_event = False
+        """Whether the handler has chosen the suspension, by a sleep, a wait or a join."""
+        self._postponements: dict[str, Exception] = {}
+        """Those that steps have raised as their stored outcomes."""
         self._cancellations = 0
         """How often the handler's task had been cancelled before the suspension."""
         self._has_cancelled = False
@@ -126,8 +132,39 @@ class Branches:
                 # If its event came before the steps were loaded, they show every earlier event too.
                 call.is_compared = replay.turns.held(call.name) is not None
             call.number, call.after_turn = replay.number(call.name, call.stored), replay.turns.received
+            if call.name in self.commits.repeated:
+                self._begin_again(call, replay)
         if call.stored is not None or self.logs.is_holding:
             self.logs.called(call.name, call.stored)
+
+    def _begin_again(self, call: Call, replay: Replay) -> None:
+        """Gives the repetition of a rolled-back step the place of its first call, which is where a replay makes it."""
+        if call.type is not StepType.STEP:
+            raise used_twice(call.name)
+        first = self.commits.repeated[call.name]
+        call.number, call.after_turn = first.number, first.after_turn or 0
+        if first.turn is not None:
+            replay.turns.take_again(call.name, first.turn)
+
+    def note_failure(self, name: str, raised: Exception | None) -> None:
+        """Records that the handler receives the failure of a step, as `raised` if the step has that in `raises`."""
+        self.commits.note_failure()
+        self.transactions.note_failure()
+        if isinstance(raised, POSTPONEMENTS):
+            self._postponements[name] = raised
+
+    async def check_commits(self, call: Call) -> None:
+        """Raises if a step or a spawn that is about to take effect would follow a step that was rolled back."""
+        await self.commits.before_step(call.name, is_alone=self.scheduler.is_alone(call), blocking=call.blocking)
+
+    async def before_finish(self, conn: Any, *, blocking: bool) -> None:
+        """Raises if `finish_with` would end the job as done although the changes of a step are lost."""
+        can_wait = not (blocking and self._task is not None and asyncio._get_running_loop() is self._task.get_loop())
+        await self.commits.before_finish(conn, can_wait=can_wait, blocking=blocking)
+        if can_wait:
+            if self.transactions.written:
+                await self.transactions.before_finish(blocking=blocking)
+            await self.records.before_finish(blocking=blocking)
 
     def leave(self, call: Call) -> None:
         """Records that a call returns or raises."""
@@ -299,6 +336,9 @@ class Branches:
             return
         assert self._replay is not None, "a parked call has begun"
         self._suspension = self._replay.suspension()
+        self._waits_for_event = (
+            eviction is None and not scheduler.ending and all(call.type is not StepType.STEP for call in parked)
+        )
         if eviction is not None:
             self._suspension = structs.replace(self._suspension, replay_in_s=eviction.replay_in_s)
         is_forced = eviction is not None and scheduler.idler is not None and scheduler.idler.report is not None
@@ -382,7 +422,11 @@ class Branches:
         self, returned: Any, error: BaseException | None, *, blocking: bool
     ) -> BaseException | None:
         """Returns the error with which the run ends. If effects are lost, a replay replaces any outcome."""
-        if self.transactions.written or self.left_to_commit:
+        if self._postponements and error is not None:
+            error = uncaught_postponement(error, self._postponements) or error
+        if self.commits.joined:
+            error = await self._check_commits(returned, error, blocking=blocking)
+        if self.transactions.written:
             error = await self._check_transactions(returned, error, blocking=blocking)
         if isinstance(error, KeyboardInterrupt):
             return error
@@ -395,33 +439,27 @@ class Branches:
         self, returned: Any, error: BaseException | None, *, blocking: bool
     ) -> BaseException | None:
         """Returns the error with which the run ends. That of a rolled-back step also replaces a suspension."""
-        if self.left_to_commit:
-            await self._warn_of_uncommitted(returned, error, blocking=blocking)
-        if not self.transactions.written:
-            return error
         ending, suspended = returned if error is None else error, self._suspension is not None
         if (failure := await self.transactions.error_at_end(ending, suspended=suspended, blocking=blocking)) is None:
             return error
         self._suspension = None
         return failure
 
-    async def _warn_of_uncommitted(self, returned: Any, error: BaseException | None, *, blocking: bool) -> None:
-        """Warns if the job succeeds or waits without a step that it has run. After a failure, a rollback is normal."""
-        waits = self._suspension is not None and self._suspension.reason is None
-        # A store in memory records a step whatever becomes of its transaction.
-        if self._services.runs_alone or not (waits or self._has_succeeded(returned, error)):
-            return
+    async def _check_commits(
+        self, returned: Any, error: BaseException | None, *, blocking: bool
+    ) -> BaseException | None:
+        """Returns the error with which the run ends. After a failure, a rollback is normal."""
+        waits = self._suspension is not None and self._waits_for_event
+        goes_on = waits or (self._has_succeeded(returned, error) and self.cancelled is None)
         self.clock.hold(paused=True)
         try:
-            stored = await self._services.load(blocking=blocking)
-        except Exception:
-            return  # A warning must not change the outcome.
+            failure = await self.commits.error_at_end(blocking=blocking)
         finally:
             self.clock.hold(paused=False)
-        done = {step.name for step in stored.steps if step.state is StepState.DONE}
-        for name in self.left_to_commit:
-            if name not in done:
-                self.warn(Mistake.NOT_COMMITTED, NOT_COMMITTED, name)
+        if failure is None or not goes_on:
+            return error
+        self._suspension = None
+        return failure
 
     def _end_parked_calls(self) -> None:
         with self.scheduler.lock:

@@ -31,6 +31,13 @@ _WRITE_LOCKS: Final = """
     SELECT count(*) AS locks FROM pg_catalog.pg_locks AS l LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation
     WHERE l.pid = pg_backend_pid() AND l.locktype = 'relation' AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')
       AND (c.oid IS NULL OR c.relkind <> 'S' AND c.relpersistence <> 't')"""
+_INNERMOST: Final = """
+    SELECT CAST(extract(epoch FROM pg_postmaster_start_time()) AS text) || '/' || CAST(top + coalesce((
+               SELECT max((CAST(CAST(transactionid AS text) AS bigint) - top) & 4294967295) FROM pg_catalog.pg_locks
+               WHERE pid = pg_backend_pid() AND locktype = 'transactionid' AND mode = 'ExclusiveLock'
+           ), 0) AS text) AS xact
+    FROM CAST(CAST(pg_current_xact_id() AS text) AS bigint) AS top"""
+"""Each open savepoint that has written holds a lock on its own ID, which has 32 bits and follows the transaction's."""
 _libraries: dict[type, str | None] = {}
 
 
@@ -132,6 +139,19 @@ def is_django(conn: Any) -> bool:
     return _library(conn) == "django"
 
 
+def is_closed(conn: Any) -> bool:
+    """Returns whether a connection of asyncpg, psycopg or Django is closed. The server may not have noticed yet."""
+    with suppress(Exception):  # It has been returned to its pool.
+        match _library(conn):
+            case "asyncpg":
+                return bool(conn.is_closed())
+            case "psycopg" | "psycopg2":
+                return bool(conn.closed)
+            case "django":
+                return conn.connection is None
+    return False
+
+
 async def is_supported(conn: Any) -> bool:
     """Returns whether the server has what `state_of` needs. A failed query would abort the handler's transaction."""
     version = (await _fetch(conn, "SELECT version() AS version"))["version"]
@@ -141,13 +161,25 @@ async def is_supported(conn: Any) -> bool:
 
 async def state_of(conn: Any) -> TransactionState:
     """Queries a connection that is in a transaction. A synchronous one blocks."""
-    unflushed = frozenset[int]()
-    if _library(conn) == "sqlalchemy" and hasattr(conn, "dirty"):
-        unflushed = frozenset(map(id, (*conn.new, *conn.dirty, *conn.deleted)))
+    is_session = _library(conn) == "sqlalchemy" and hasattr(conn, "dirty")
+    unflushed = unflushed_in(conn) if is_session else frozenset()
     function = "pg_current_xact_id" if unflushed else "pg_current_xact_id_if_assigned"
     row = await _fetch(conn, _STATE.format(function=function))
     only_reads = bool(row["xact"] and row["sees_locks"]) and not (await _fetch(conn, _WRITE_LOCKS))["locks"]
     return TransactionState(row["xact"], row["changes"], unflushed, only_reads)
+
+
+async def innermost_transaction(conn: Any) -> str | None:
+    """Returns the open transaction or savepoint of a connection as SERVER/ID, or None for another kind of database."""
+    with suppress(Exception):
+        if await is_supported(conn):
+            return str((await _fetch(conn, _INNERMOST))["xact"])
+    return None
+
+
+def unflushed_in(session: Any) -> frozenset[int]:
+    """Returns the identities of the objects that an SQLAlchemy session has yet to write."""
+    return frozenset(map(id, (*session.new, *session.dirty, *session.deleted)))
 
 
 async def _fetch(conn: Any, text: str) -> adapters.Row:

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec import structs
 
+from rota.errors import DatabaseAway
 from rota.io.logs.log import get_logger
 from rota.queue.steps import Restore, Step, StepType
 from rota.steps.io.call import Call
@@ -63,6 +64,17 @@ class Records:
         self._was_rejected = bool(self._loss.names)
         return self._was_rejected
 
+    async def before_finish(self, *, blocking: bool) -> None:
+        """Raises if an effect is lost, so that `finish_with` writes nothing and the end of the run starts a replay."""
+        if self._is_due(blocking=blocking):
+            await self._check(blocking=blocking)
+        if self._loss.has_effects:
+            raise DatabaseAway(_lost(self._loss.names[0]))
+
+    def _is_due(self, *, blocking: bool) -> bool:
+        now = time.monotonic() if blocking else asyncio.get_running_loop().time()
+        return now >= self._check_from or self._was_rejected
+
     async def _check(self, *, blocking: bool) -> None:
         """Finds the lost records. It finds none if the database is unavailable until the lease nearly ends."""
         uncommitted = set(self._uncommitted)
@@ -84,8 +96,7 @@ class Records:
     async def repair_at_end(self, *, blocking: bool) -> Suspension | None:
         """Stores lost records again. Returns a suspension if a replay must replace the handler's outcome at once."""
         services = self._services
-        now = time.monotonic() if blocking else asyncio.get_running_loop().time()
-        if (now < self._check_from and not self._was_rejected) or services.must_stop() or services.has_finished():
+        if not self._is_due(blocking=blocking) or services.must_stop() or services.has_finished():
             return None
         await self._check(blocking=blocking)
         job, loss = services.job, self._loss
@@ -99,5 +110,8 @@ class Records:
                 await services.write(Restore(job.lease, step.name, step.number or 0, step), blocking=blocking)
         if not (loss.has_effects or self._was_rejected):
             return None
-        reason = f"The database has lost the record of step {first!r}, as a failover to an asynchronous standby can"
-        return Suspension((first,), reason, replay_in_s=0.0)
+        return Suspension((first,), _lost(first), replay_in_s=0.0)
+
+
+def _lost(name: str) -> str:
+    return f"The database has lost the record of step {name!r}, as a failover to an asynchronous standby can"

@@ -28,10 +28,10 @@ from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
 from rota.queue.payloads.codec import cut_text
 from rota.queue.retry import RetryWaits
 from rota.queue.steps import Failed, Step, StepState, StepType, Succeeded
+from rota.steps.io import sqlalchemy_uses
 from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
 from rota.steps.io.connections import connections_of
-from rota.steps.io.except_clauses import is_caught_by_name
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_timeout import StepTimeout
 from rota.steps.io.threads import Abandonment, StepThreads, start_watched
@@ -205,6 +205,10 @@ class StepTry(Struct):
             await self.threads.wait_for_cancelled(blocking=blocking)
         if services.must_stop():
             raise self.branches.must_stop(name)
+        if self.replay.stored:
+            self.replay.gaps.check_may_run(name, self.place.stored, self.replay.position.called)
+        if self.branches.commits.joined:
+            await self.branches.check_commits(self.place)
         services.progressed()
         self.began = time.monotonic()
         if tracing.API in sys.modules and (tracer := tracing.tracer()):
@@ -229,11 +233,29 @@ class StepTry(Struct):
     def _watched_call(self, *, blocking: bool) -> Awaitable[Succeeded]:
         """Like `_call`, and notes in the write an open transaction in which the function has written."""
         lent = self.services.lent_connections(self.place.task or self.place.thread)
+        call = self._call_with_events if sqlalchemy_uses.ENGINE in sys.modules else self._call
         if not (connections := connections_of(self.call.function, self.call.args, lent, blocking=blocking)):
-            return self._call(blocking=blocking)
+            return call(blocking=blocking)
         return self.branches.transactions.watch(
-            connections, partial(self._call, blocking=blocking), lock=None if blocking else self.branches.lock()
+            connections, partial(call, blocking=blocking), lock=None if blocking else self.branches.lock()
         )
+
+    async def _call_with_events(self, *, blocking: bool) -> Succeeded:
+        """Like `_watched_call`, for the connections that SQLAlchemy reports."""
+        if self.call.read_only:
+            return await self._call(blocking=blocking)
+        sqlalchemy_uses.listen(sqlalchemy_uses.ENGINE)
+        sqlalchemy_uses.listen(sqlalchemy_uses.ORM)
+        uses = sqlalchemy_uses.Uses()
+        if not self.signature.is_async:
+            self.call = structs.replace(self.call, function=uses.in_its_thread(self.call.function))
+        with uses:
+            write = await self._call(blocking=blocking)
+        await uses.find_writes(blocking=blocking)
+        if not uses.written:
+            return write
+        self.branches.transactions.note(write.name, [write.name])
+        return structs.replace(write, xact=uses.written[0])
 
     async def _call(self, *, blocking: bool) -> Succeeded:
         """Calls the function, and returns the write that records its result."""
@@ -477,11 +499,16 @@ class StepTry(Struct):
         if self.current._stop_seen:
             # Its work may be incomplete, so its transaction must not commit.
             raise asyncio.CancelledError
+        if self.place.stored is not None:
+            self.replay.gaps.check_same_result(self.place.stored, write.result, self.replay.position.called)
         with self.branches.scheduler.lock:
             # The handler never receives the outcome of a cancelled call, so later turns would wait forever.
             write = write if self.current._must_stop else self._in_turn(write)
         written = await self.services.write_on(conn, write, blocking=blocking)
-        return self.branches.accepted(write.name, StepType.STEP, written)
+        step = self.branches.accepted(write.name, StepType.STEP, written)
+        if not self.commits:
+            self.branches.commits.add(write, conn)
+        return step
 
     async def _store_raised(self, error: BaseException, failed: FailedTry, *, blocking: bool) -> Tried:
         name, services, place = self.call.name, self.services, self.place
@@ -510,16 +537,12 @@ class StepTry(Struct):
         if isinstance(error, StepError) or not isinstance(error, Exception | SystemExit | BaseExceptionGroup):
             raise error
         failed = services.describe(error)
-        postpones = isinstance(error, Yield) if failed is None else failed.is_postponed
-        if failed is None or not failed.is_rerun:
-            is_stored = is_outcome(error, self.call.raises, postpones=postpones) and not services.must_stop()
-            if failed is not None and is_stored:
-                return await self._store_raised(error, failed, blocking=blocking)
-            if postpones and is_caught_by_name(error, self.place, services):
-                raise error
         if failed is None:
             # Like the other ways to postpone a step, this must pass through `except Exception`.
             raise Yielded if isinstance(error, Yield) else error
+        is_named = not failed.is_rerun and is_outcome(error, self.call.raises, postpones=failed.is_postponed)
+        if is_named and not services.must_stop():
+            return await self._store_raised(error, failed, blocking=blocking)
         if services.must_stop():
             # The error may come from the request to stop.
             self.branches.must_stop(name)

@@ -1,7 +1,7 @@
 """Detects a step that is recorded although its changes were rolled back with a transaction of the handler.
 
 A step without `conn=` is recorded on a connection of the worker. If its function has written in a transaction that is
-still open, the record names that transaction. When the run ends and another may follow, the store marks the steps of
+still open, the record names that transaction. When the run ends, the store marks the steps of
 aborted transactions, and the job fails. If the run is lost instead, the next one does the same check.
 A marked step may have had other effects, so it is not repeated. It fails every replay until an operator clears it.
 """
@@ -36,10 +36,6 @@ SAFE_FORM: Final = (
     "Pass the connection as ctx.step(…, conn=conn), so that the step is recorded in the same transaction, or open the "
     "transaction inside the step's function."
 )
-NOT_COMMITTED: Final = (
-    "The step joined an open transaction, which the task did not commit, so its changes are not stored. With psycopg "
-    "and SQLAlchemy, even a read opens one. Call commit() after the step, before the task waits or returns."
-)
 
 
 def lost_write(name: str, when: str = "in an earlier run") -> StepError:
@@ -47,6 +43,13 @@ def lost_write(name: str, when: str = "in an earlier run") -> StepError:
     return StepError(
         f"Step {name!r} wrote in a transaction that was rolled back {when}, so it is recorded without its changes. "
         f"If it is safe to repeat it and the later steps, run `{ROTA} jobs retry ID --from-step NAME`. {SAFE_FORM}"
+    )
+
+
+def _left_open(name: str, by: str) -> StepError:
+    return StepError(
+        f"Step {name!r} wrote in a transaction that {by} has left open, so its changes may be lost. "
+        f"End that transaction and retry the job. {SAFE_FORM}"
     )
 
 
@@ -90,6 +93,10 @@ class Transactions:
         self._services = services
         self._watches: dict[int, _Watch] = {}
         self._in_django: dict[str, _DjangoCommit] = {}
+        self._before_failure: set[str] = set()
+        """The steps after which the handler has received a failure. The job may succeed without their changes."""
+        self._marked: list[str] = []
+        """The rolled-back steps that the store has reported before the end of the run."""
 
     async def watch(
         self, connections: Sequence[Any], call: Callable[[], Awaitable[Succeeded]], *, lock: asyncio.Lock | None
@@ -123,12 +130,31 @@ class Transactions:
                     write = structs.replace(write, xact=write.xact or after.xact)
         return write
 
-    def _note(self, name: str, watch: _Watch) -> None:
-        self.written.setdefault(name, []).extend(watch.finished)
-        if is_django(watch.conn) and watch.conn.in_atomic_block:
-            self._in_django[name] = _DjangoCommit(watch.conn)
+    def note(self, name: str, concurrent: Sequence[str]) -> None:
+        """Records that a step has written in an open transaction, or that one of the `concurrent` steps has."""
+        self.written.setdefault(name, []).extend(concurrent)
         # A test's suspension after each step would roll the transaction back.
         self._services.replays = False
+
+    def _note(self, name: str, watch: _Watch) -> None:
+        self.note(name, watch.finished)
+        if is_django(watch.conn) and watch.conn.in_atomic_block:
+            self._in_django[name] = _DjangoCommit(watch.conn)
+
+    def note_failure(self) -> None:
+        """Records that the handler receives the failure of a step, which it may answer with a rollback."""
+        self._before_failure.update(self.written)
+
+    async def before_finish(self, *, blocking: bool) -> None:
+        """Raises `StepError` if a step was rolled back. An open transaction may still commit with the success."""
+        found = await self._check(self._rolled_back_in_django(), wait_s=0.0, blocking=blocking)
+        self._marked += found.rolled_back
+        for name in self._marked:
+            if name not in self._before_failure:
+                raise lost_write(name, "before ctx.finish_with")
+
+    def _rolled_back_in_django(self) -> list[str]:
+        return [name for name, commit in self._in_django.items() if commit.is_rolled_back]
 
     async def _state(self, watch: _Watch, *, blocking: bool) -> TransactionState | None:
         """Returns the state of a connection, or None if it has no transaction or cannot be queried."""
@@ -157,10 +183,7 @@ class Transactions:
             StepError: The transaction of such a step is still open.
         """
         for name in (await self._check([], wait_s=LOST_RUN_S, blocking=blocking)).still_open:
-            raise StepError(
-                f"Step {name!r} wrote in a transaction that an earlier run has left open, so its changes may be lost. "
-                f"End that transaction and retry the job. {SAFE_FORM}"
-            )
+            raise _left_open(name, "an earlier run")
 
     async def error_at_end(self, ending: Any, *, suspended: bool, blocking: bool) -> StepError | None:
         """Marks the steps whose changes this run has rolled back, and returns the error that then fails the job.
@@ -171,11 +194,19 @@ class Transactions:
             blocking: Whether to block the thread.
         """
         is_success = isinstance(ending, Again) or not isinstance(ending, BaseException | HandlerOutcome)
-        if (is_success and not suspended) or self._services.must_stop():
+        succeeds = is_success and not suspended
+        if self._services.must_stop() or self._services.has_finished():
             return None
-        known = [name for name, commit in self._in_django.items() if commit.is_rolled_back]
         wait_s = CLOSING_S if self.written.keys() - self._in_django.keys() else 0.0
-        names = (await self._check(known, wait_s=wait_s, blocking=blocking)).rolled_back
+        if succeeds and self._services.runs_alone:
+            wait_s = min(wait_s, PAUSE_S)
+        found = await self._check(self._rolled_back_in_django(), wait_s=wait_s, blocking=blocking)
+        names = self._marked + found.rolled_back
+        if succeeds:
+            names = [name for name in names if name not in self._before_failure]
+        # A test may run inside a transaction of its own, as Django's TestCase does.
+        if succeeds and found.still_open and not self._services.runs_alone:
+            return _left_open(found.still_open[0], "the task")
         names = list(dict.fromkeys(one for name in names for one in self.written.get(name, [name])))
         if not names:
             return None
@@ -184,7 +215,7 @@ class Transactions:
         if is_final and not suspended:
             return None
         cause = "the job's suspension" if suspended else type(ending).__name__
-        error = lost_write(names[0], f"before the run ended with {cause}")
+        error = lost_write(names[0], "before the task returned" if succeeds else f"before the run ended with {cause}")
         error.__cause__ = ending if isinstance(ending, Exception) and not suspended else None
         return error
 

@@ -121,7 +121,7 @@ def test_the_long_name_of_an_unstorable_field_is_cut():
     assert stored_fields({"k" * 81: object}) == {"k" * 77 + "…": "<class 'object'>"}
 
 
-MISTAKE = Mistake.NOT_COMMITTED.value
+MISTAKE = Mistake.RESULT_CHANGES.value
 
 
 def test_a_full_log_still_stores_a_warning_about_a_mistake():

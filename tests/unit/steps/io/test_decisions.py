@@ -341,36 +341,45 @@ async def test_postponing_a_step_suspends_the_job(app, request_, waits_s):
     assert (postponed[2] - postponed[0]).total_seconds() == 2 * waits_s
 
 
-async def test_the_first_clause_that_handles_a_postponement_decides(app):
-    def snooze():
-        raise rota.Snooze(60)
+@pytest.mark.parametrize(
+    "error", [rota.Snooze(60.0, "later"), rota.GiveBack("busy"), rota.NoRunner("none", after_s=60)]
+)
+@pytest.mark.parametrize("is_named", [False, True])
+async def test_a_task_receives_a_postponement_only_if_the_step_names_it(app, error, is_named):
+    tries, caught = [], []
+    named = rota.NotNow if isinstance(error, rota.NotNow) else type(error)
 
-    async def passes_on(ctx):
-        try:
-            await ctx.step("it", snooze)
-        except rota.Snooze:
-            raise
-        except Exception:
-            pytest.fail("refunded")
-
-    async def undoes(ctx):
-        try:
-            await passes_on(ctx)
-        except Exception:
-            pytest.fail("refunded")
+    def encode():
+        tries.append(1)
+        if len(tries) == 1:
+            raise error
 
     @app.job
-    async def flow(ctx, is_direct: bool):
+    async def flow(ctx):
         try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task((passes_on if is_direct else undoes)(ctx))
-        except* rota.Snooze:
-            pass
+            await ctx.step("encode", encode, raises=named if is_named else Exception)
+        except named as got:
+            caught.append(repr(got))
+        await ctx.sleep("replay", 1)
+
+    with in_memory(app, replay_steps=False) as queue:
+        await finish(app, queue, await app.enqueue(flow))
+    assert (len(tries), caught) == ((1, [repr(error)] * 2) if is_named else (2, []))
+
+
+async def test_a_stored_postponement_that_the_task_does_not_catch_fails_the_job(app):
+    def encode():
+        raise rota.NoSlot("busy", after_s=1)
+
+    @app.job
+    async def flow(ctx):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(ctx.step("encode", encode, raises=rota.NoSlot))
 
     with in_memory(app) as queue:
-        await app.enqueue(flow, True)
-        await app.enqueue(flow, False)
-        assert [ran.state for ran in await queue.drain()] == ["done", "queued"]
+        await app.enqueue(flow)
+        ran = (await queue.drain(for_s=10))[-1]
+    assert ran.state == "failed" and "Step 'encode' has stored NoSlot" in ran.reason
 
 
 async def test_a_step_that_cancels_its_job_does_so_on_every_run(app):

@@ -31,6 +31,7 @@ from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import with_its_notes
 from rota.queue.payloads.writer import write_result
 from rota.worker.io.hooks.calls import run_without_loop
+lazy from rota.steps.io.run import StepRun
 
 _Run = Callable[[str, Sequence[Any]], Awaitable[list[Row]]]
 
@@ -65,6 +66,11 @@ class FinishHost(Protocol):
 
     async def flush_stream(self, *, blocking: bool) -> None:
         """Waits until the items that the handler has emitted are stored."""
+        ...
+
+    @property
+    def steps(self) -> StepRun | None:
+        """The steps of the run, if it has called any."""
         ...
 
     def begin_finish(self) -> bool:
@@ -137,6 +143,8 @@ class FinishWith:
 
     async def _write(self) -> None:
         await self._host.flush_stream(blocking=False)
+        if (steps := self._host.steps) is not None:
+            await steps.branches.before_finish(self._conn, blocking=False)
         schema, finish = self._begin(), self._finish()
         if self._host.intercept_success(finish):
             return
@@ -159,6 +167,8 @@ class FinishWith:
             SchemaError: The database does not have Rota's schema.
         """
         run_without_loop(self._host.flush_stream(blocking=True))
+        if (steps := self._host.steps) is not None:
+            run_without_loop(steps.branches.before_finish(self._conn, blocking=True))
         schema, finish = self._begin(), self._finish()
         if self._host.intercept_success(finish):
             return

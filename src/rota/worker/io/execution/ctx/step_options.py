@@ -25,7 +25,8 @@ class StepOptions(TypedDict, total=False):
     raises: type[Exception] | tuple[type[Exception], ...]
     """An exception class, or a tuple of them, that is an outcome like a result: it is stored and not retried. Every run
     gets a copy with the same class, and with `args` and attributes as decoded from JSON, by the annotations of the
-    class. With `conn`, the function's changes are rolled back."""
+    class. With `conn`, the function's changes are rolled back. A postponement, such as `NoSlot` or `Snooze`, is stored
+    only if its class is named here, or a base class that is one too. The task must then catch it."""
     read_only: bool
     """Declares that the function has no effect. If a try times out or is cancelled, the job continues at once, without
     waiting for the function's thread. It cannot be combined with `conn`."""

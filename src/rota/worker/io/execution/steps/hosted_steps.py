@@ -1,12 +1,12 @@
 """Connects the steps of a run to its host. Each kind of host adds the way to its store."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from math import inf
 from random import Random
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
@@ -16,6 +16,8 @@ from rota.queue.declarations.error_rules import Ancestry
 from rota.queue.job import ClaimedJob
 from rota.queue.steps import Dependency, Rejected, Step, StepWrite, StoredSteps, Succeeded, Uncommitted
 from rota.steps.idle import BRIEF_HOLD_S, HOLD_S, Evict, Idle, Resume
+from rota.steps.io.commits import find_uncommitted
+from rota.steps.io.services import StepServices
 from rota.steps.io.task_activity import Origin
 from rota.steps.tries import FailedTry, backoff_of_kind
 from rota.worker.completions.step_failures import failed_try_of
@@ -39,6 +41,15 @@ class HostedSteps:
         self.compensates = host.handler.kind.compensate
         self.step_threads = host.handler.kind.step_threads
         self.random = random
+
+    @property
+    def schema(self) -> str:
+        """The PostgreSQL schema of Rota's tables."""
+        return self.host.schema
+
+    async def check_commits(self, conns: Mapping[str, Any], *, busy: Collection[str], blocking: bool) -> Uncommitted:
+        """Returns which steps are not committed, given the connection of each."""
+        return await find_uncommitted(cast("StepServices", self), conns, busy=busy, blocking=blocking)
 
     async def backoff(self, tries: int, ancestries: tuple[Ancestry, ...], *, blocking: bool) -> float | None:
         """Applies the kind's retry options."""
@@ -251,6 +262,10 @@ class LocalSteps(HostedSteps):
 
     async def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Uncommitted:
         """Finds nothing: this store knows no transactions."""
+        return Uncommitted()
+
+    async def check_commits(self, conns: Mapping[str, Any], *, busy: Collection[str], blocking: bool) -> Uncommitted:
+        """Finds nothing either."""
         return Uncommitted()
 
     async def joined(self, name: str, *, blocking: bool) -> list[Dependency]:
