@@ -272,6 +272,11 @@ class MemorySteps:
             steps[name] = structs.replace(steps[name], error_class=LOST_WRITE, error=ROLLED_BACK)
         return Uncommitted(names)
 
+    def roll_back(self, job_id: JobId, names: Iterable[str]) -> None:
+        """Deletes the steps that were recorded in a transaction of the handler, which it has rolled back."""
+        for name in names:
+            self._steps[job_id].pop(name, None)
+
     def compensation_request(self, lease: Lease) -> str | None:
         """Records that a running job compensates, and returns the reason if it has been cancelled."""
         rows = self._rows

@@ -54,6 +54,7 @@ from rota.steps.events import EVENT_TYPES, has_event
 from rota.steps.io.branches import Branches
 from rota.steps.io.bystanders import Bystanders
 from rota.steps.io.call import Call
+from rota.steps.io.commits import used_twice
 from rota.steps.io.compensation import Compensation
 from rota.steps.io.first import race
 from rota.steps.io.services import StepServices
@@ -178,11 +179,8 @@ class StepRun:
                 f"Step {text!r} is called inside step {outer.name!r}, which a later run skips. "
                 "Call it from the task, or from a function that is not a step."
             )
-        if self._names.setdefault(text, token) is not token:
-            raise StepError(
-                f"The step name {text!r} is used twice in one run. Each step, sleep, wait, spawn and join needs a name "
-                f"of its own: in a loop, use one such as f'{text}-{{index}}'."
-            )
+        if self._names.setdefault(text, token) is not token and not self.branches.commits.claim_again(text):
+            raise used_twice(text)
         if self.services.has_finished():
             raise StepError(f"Step {text!r} is called after ctx.finish_with, which has ended the job.")
         _LAST_CALL.set((token, text))
@@ -221,8 +219,6 @@ class StepRun:
                         current._state = TryState.FAILED
                 step, error = tried.step, tried.error
                 current._state = TryState.DONE if step.state is StepState.DONE else TryState.FAILED
-                if not attempt.commits and step.state is StepState.DONE:
-                    branches.left_to_commit.append(name)
                 if step.state is WAITING:
                     branches.records.tried[name] = call.after_turn
                 if step.state is WAITING or tried.suspends:
@@ -268,6 +264,7 @@ class StepRun:
         raised = None if step.result is None else restore_raised(name, step.result, options.raises)
         failure = step_failed(step) if raised is None else None
         self.aftermath.received(name, turn, failure)
+        self.branches.note_failure(name, raised)
         return raised
 
     async def _begin_after_failure(self, options: StepCall, call: Call) -> None:
@@ -523,6 +520,8 @@ class StepRun:
                 await services.write(marking, blocking=blocking)
             if called is StepType.SPAWN and self._threads.is_used:
                 await self._threads.wait_for_cancelled(blocking=blocking)
+            if called is StepType.SPAWN and branches.commits.joined:
+                await branches.check_commits(call)
             while step is None or step.number is None or step.state is StepState.WAITING:
                 if services.must_stop():
                     raise branches.must_stop(name)

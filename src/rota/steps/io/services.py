@@ -1,7 +1,7 @@
 """What the steps of a run need from the process that runs the handler."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
 from random import Random
 from typing import Any, Protocol
@@ -32,6 +32,11 @@ class StepServices(Protocol):
     compensates: bool
     step_threads: int | None
     runs_alone: bool
+
+    @property
+    def schema(self) -> str:
+        """The PostgreSQL schema of Rota's tables."""
+        ...
 
     def load(self, *, blocking: bool) -> Awaitable[StoredSteps]:
         """Returns the job's stored steps."""
@@ -71,6 +76,12 @@ class StepServices(Protocol):
 
     def check_transactions(self, rolled_back: list[str], *, blocking: bool) -> Awaitable[Uncommitted]:
         """Marks as `LOST_WRITE` the named steps, and those that wrote in a transaction which has been aborted since."""
+        ...
+
+    def check_commits(
+        self, conns: Mapping[str, Any], *, busy: Collection[str], blocking: bool
+    ) -> Awaitable[Uncommitted]:
+        """Returns which steps are not committed, given the connection of each. Those of `busy` are not queried."""
         ...
 
     def lent_connections(self, owner: object) -> list[Any]:

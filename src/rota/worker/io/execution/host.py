@@ -5,6 +5,7 @@ in a test, and the one in `rota.tasks.io.direct_call` for a task that is called 
 """
 
 import asyncio
+import sys
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -34,6 +35,7 @@ from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
+from rota.steps.io import sqlalchemy_uses
 from rota.steps.io.first import IN_RACE
 from rota.steps.io.run import StepRun
 from rota.steps.io.services import StepServices
@@ -124,6 +126,8 @@ class Host(ABC):
         self.warned: set[tuple[JobId, Mistake, str]] | None = None
         self.written: Written | None = None
         self.yield_asked = False
+        if sqlalchemy_uses.ORM in sys.modules and sqlalchemy_uses.ORM not in sqlalchemy_uses.LISTENING:
+            sqlalchemy_uses.listen(sqlalchemy_uses.ORM)
 
     def decode_payload(self, job: ClaimedJob) -> Any:
         """Returns the payload for the handler, or raises `PayloadError`."""

@@ -96,7 +96,7 @@ class StepCalls:
 
         If the function raises, the job is suspended for the backoff, and the step is tried again. That counts as a try
         of the step and not of the job. `rota.Fail` and `rota.Retry` in the function apply to the step, and
-        `rota.Snooze` suspends the job as a sleep does, unless the task catches it by name.
+        `rota.Snooze` suspends the job as a sleep does, unless `raises` names it.
 
         In a plain function, this call and `sleep`, `wait`, `spawn` and `join` block, and take no `await`. See
         docs/guide/steps.md.
