@@ -53,6 +53,7 @@ async def test_a_child_waits_for_a_cancellation_that_has_not_committed(bench, co
     assert await states(bench, [await adding]) == {"cancelled"}
 
 
+@pytest.mark.ci
 async def test_a_failed_compensation_still_gets_its_on_failure_job(bench):
     app = bench.app
 

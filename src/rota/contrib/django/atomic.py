@@ -20,6 +20,7 @@ from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.client.io.routing import Router
 from rota.queue.client.io.transactions import is_in_transaction
 from rota.queue.job import MESSAGE_KIND, Dedupe, NewJob
+from rota.queue.recorded_calls import Enqueue, RecordedCall, Request
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
 _SAME_DATABASE: Final[set[tuple[str, str]]] = set()
@@ -41,17 +42,22 @@ class AtomicBackend:
         added = await sync_to_async(self._join)(f"{method}_sync", jobs, **options) if conn is None else None
         return added or await getattr(self._backend, method)(jobs, conn=conn, **options)
 
-    @async_unsafe("With ROTA_ATOMIC_ENQUEUE, a coroutine must await the enqueue, as in `await task.aenqueue(…)`.")
     def _join(self, method: str, jobs: NewJob | Sequence[NewJob], **options: Any) -> Any:
         """Enqueues in this thread's transaction. Returns None if there is none."""
+        connection = self._transaction_for([jobs] if isinstance(jobs, NewJob) else jobs, options.get("then"))
+        return None if connection is None else getattr(self._backend, method)(jobs, conn=connection, **options)
+
+    @async_unsafe("With ROTA_ATOMIC_ENQUEUE, a coroutine must await the enqueue, as in `await task.aenqueue(…)`.")
+    def _transaction_for(self, jobs: Sequence[NewJob], then: NewJob | None) -> Any:
+        """Returns the connection of this thread's transaction, or None if there is none."""
         if not (transactions := _open_transactions()):
             return None
         backend = self._backend
         if isinstance(backend, Router):
-            backend = backend._batch_backend([jobs] if isinstance(jobs, NewJob) else jobs, options.get("then"), None)
+            backend = backend._batch_backend(jobs, then, None)
         for connection in transactions:
             if _is_same_database(connection, backend):
-                return getattr(backend, method)(jobs, conn=connection, **options)
+                return connection
         raise _cannot_join(transactions[0])
 
     enqueue = functools.partialmethod(_add, "enqueue")
@@ -77,10 +83,14 @@ class AtomicBackend:
         return bool(await (await backend._database()).fetch(backend._sql("job_exists.sql"), str(job_id)))
 
     def _send_uncommitted(self, method: str, job_id: JobId, *args: Any) -> Any:
+        return getattr(self._backend, method)(job_id, *args, conn=self._transaction_with(job_id))
+
+    def _transaction_with(self, job_id: JobId) -> Any:
+        """Returns the connection whose transaction has this job, or None."""
         for backend, connection in self._usable_transactions():
             if fetch_on_sync(connection, backend._sql("job_exists.sql"), [str(job_id)], schema=backend._schema()):
-                return getattr(backend, method)(job_id, *args, conn=connection)
-        return getattr(self._backend, method)(job_id, *args, conn=None)
+                return connection
+        return None
 
     signal = functools.partialmethod(_send, "signal")
     send = functools.partialmethod(_send, "send")
@@ -88,6 +98,23 @@ class AtomicBackend:
     signal_sync = functools.partialmethod(_send_sync, "signal_sync")
     send_sync = functools.partialmethod(_send_sync, "send_sync")
     end_sleeps_sync = functools.partialmethod(_send_sync, "end_sleeps_sync")
+
+    async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Any:
+        """Makes and records a request between steps, in the transaction that the request itself would join."""
+        if conn is None and (connection := await sync_to_async(self._transaction_of)(request)) is not None:
+            return await sync_to_async(self._backend.once_sync)(request, call, conn=connection)
+        return await self._backend.once(request, call, conn=conn)
+
+    def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Any:
+        """The synchronous version of `once`."""
+        return self._backend.once_sync(request, call, conn=self._transaction_of(request) if conn is None else conn)
+
+    def _transaction_of(self, request: Request) -> Any:
+        if isinstance(request, Enqueue):
+            return None if _is_from_celery(request.jobs) else self._transaction_for(request.jobs, request.then)
+        if not _open_transactions() or self._backend.wait_for(lambda: self._is_committed(request.job_id)):
+            return None
+        return self._transaction_with(request.job_id)
 
     async def find(self, key: Dedupe, *, conn: Any) -> JobId | None:
         """Returns the committed job that holds a key, or else one that this transaction has enqueued."""

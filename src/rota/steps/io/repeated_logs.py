@@ -27,7 +27,6 @@ class RepeatedLogs:
     def __init__(self, *, is_replay: bool) -> None:
         self.is_holding = is_replay
         self._held: list[Emit] = []
-        self._if_repeated: dict[str, Emit] = {}
         self._stored_calls: set[str] = set()
         """The calls in progress that an earlier run has made too."""
         self._lock = threading.Lock()
@@ -41,19 +40,11 @@ class RepeatedLogs:
                 return
         emit()
 
-    def if_repeated(self, key: str, emit: Emit) -> None:
-        """The opposite of `hold`: emits once for each key, if an earlier run turns out to have passed this place."""
-        with self._lock:
-            if self.is_holding:
-                self._if_repeated[key] = emit
-
     def called(self, name: str, stored: Step | None) -> None:
         """Records that the handler has made a call."""
         if stored is not None and stored.number is not None:
             self._stored_calls.add(name)
             self._held = []
-            if self._if_repeated:
-                self.release(are_new=False, keeps_holding=True)
         elif self.is_holding:
             self.release(are_new=True)
 
@@ -70,10 +61,10 @@ class RepeatedLogs:
         else:
             self.release(are_new=True)
 
-    def release(self, *, are_new: bool, keeps_holding: bool = False) -> None:
-        """Logs or drops the held records, and by default stops holding further ones."""
+    def release(self, *, are_new: bool) -> None:
+        """Logs or drops the held records, and stops holding further ones."""
         with self._lock:
-            held, self._held, self.is_holding = self._held, [], keeps_holding
-            if_repeated, self._if_repeated = self._if_repeated, {}
-        for emit in held if are_new else if_repeated.values():
-            emit()
+            held, self._held, self.is_holding = self._held, [], False
+        if are_new:
+            for emit in held:
+                emit()

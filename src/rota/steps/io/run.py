@@ -18,11 +18,13 @@ from msgspec import structs
 
 from rota.errors import EnqueueError, PayloadError, StepError
 from rota.io.logs.log import get_logger
+from rota.io.loop_local import in_event_loop
 from rota.model.ids import JobId
-from rota.queue.arguments.mistakes import Mistake, Warn
+from rota.queue.arguments.mistakes import Warn
 from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
+from rota.queue.recorded_calls import RecordedCall, Request, digest_of
 from rota.queue.steps import (
     CANCELLED,
     FAILED,
@@ -49,6 +51,7 @@ from rota.queue.steps import (
 )
 from rota.steps import arguments
 from rota.steps.aftermath import Aftermath
+from rota.steps.between_steps import first_run_that_counts, must_match
 from rota.steps.cancellation import own_cancellation
 from rota.steps.events import EVENT_TYPES, has_event
 from rota.steps.io.branches import Branches
@@ -57,6 +60,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.commits import used_twice
 from rota.steps.io.compensation import Compensation
 from rota.steps.io.first import race
+from rota.steps.io.queue_calls import QueueCalls
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
 from rota.steps.io.threads import StepThreads
@@ -89,6 +93,7 @@ class StepRun:
         services: The store and the host.
         branches: The calls in progress. The host ends it when the handler has ended.
         aftermath: What the handler has done after a failure.
+        queue_calls: Its calls to the queue, if it has made any before its first step.
     """
 
     def __init__(self, services: StepServices, warn: Warn, payload: ReceivedJson | None = None) -> None:
@@ -101,6 +106,11 @@ class StepRun:
         self._threads = StepThreads(services, self.branches)
         self._bystanders = Bystanders()
         self.aftermath = Aftermath()
+        self.queue_calls: QueueCalls | None = None
+        self._stored_early: dict[str, Step] | None = None
+        self._received_epochs: dict[str, int | None] = {}
+        """The run that has ended each step whose outcome the handler has received, in that order."""
+        self._before_markers: dict[str, str] = {}
         self._markers: dict[str, Marker] = {}
         self._marking: Succeeded | None = None
         """The latest write of a marker, while it is in progress."""
@@ -150,17 +160,39 @@ class StepRun:
                 f"ctx.{call} is called inside step {step.name!r}, which a later run skips. Call it from the task."
             )
 
-    def note_enqueue(self, kind: str) -> None:
-        """Warns if the caller's enqueue, which has no key, is outside a step and repeats that of an earlier run."""
-        branches = self.branches
-        # Django's `on_commit` callbacks belong to a step, but run after its function.
-        if self.current is not None or branches.running_step() is not None:
-            return
-        reason = (
-            f"Task {kind!r} is enqueued outside a step, so each replay adds another job. "
-            "Use ctx.spawn(name, task.new(…)), or enqueue it inside a step."
+    def preceding_step(self) -> str:
+        """Returns the last step call of the caller's branch, or an empty text. A marker does not count."""
+        follows = self.whereabouts(is_branch=True)[1]
+        return self._before_markers.get(follows, follows)
+
+    @property
+    def lacks_stored_steps(self) -> bool:
+        """Whether `recorded_call` needs `use_stored_steps` first, because no step call has loaded them."""
+        return self._replay is None and self._stored_early is None
+
+    def use_stored_steps(self, steps: Iterable[Step]) -> None:
+        """Provides the steps of earlier runs to `recorded_call`."""
+        self._stored_early = {step.name: step for step in steps if step.number is not None}
+
+    def recorded_call(self, asked: Request, sent: Request, position: int) -> RecordedCall:
+        """Returns how to record a request that the caller makes between steps, before and after the middleware."""
+        job, replay, after_step = self.services.job, self._replay, self.preceding_step()
+        stored = (self._stored_early or {}) if replay is None else replay.stored
+        is_strict = must_match(
+            sent,
+            is_replaying=bool(stored) if replay is None else replay.turns.is_replaying,
+            error=sys.exception(),
+            may_be_reordered=(job.tries > 1 or job._interrupted) and not self._is_handler(),
         )
-        branches.logs.if_repeated(kind, partial(branches.warn, Mistake.REPEATED_ENQUEUE, reason, None))
+        since = first_run_that_counts(after_step, received=self._received_epochs, stored=stored) or job.lease.epoch
+        return RecordedCall(job.lease, after_step, position, digest_of(asked), since, is_strict)
+
+    def _is_handler(self) -> bool:
+        """Returns whether the caller is the handler's own task or thread."""
+        task = asyncio.current_task() if in_event_loop() else None
+        if (own := self.services.handler_task()) is not None:
+            return task is own
+        return task is None and threading.get_ident() == self.services.handler_thread()
 
     def note_enqueued(self, ids: Iterable[JobId]) -> None:
         """Records jobs that the caller has enqueued. Inside a step, the step itself stands for them."""
@@ -281,7 +313,9 @@ class StepRun:
         """Like `claim`, for a marker, whose name may be repeated. Returns it and the name of this call."""
         text = arguments.checked_name(name)
         marker = self._markers.setdefault(text, Marker(text))
-        return marker, self.claim(marker.next_name())
+        before, claimed = self.preceding_step(), self.claim(marker.next_name())
+        self._before_markers[claimed] = before
+        return marker, claimed
 
     async def patched(self, marker: Marker, name: str, *, blocking: bool) -> bool:
         """Implements `ctx.patched`."""
@@ -591,6 +625,7 @@ class StepRun:
         if step is None:
             assert call.cancellation is not None, "an abandoned call has been cancelled"
             raise call.cancellation
+        self._received_epochs[name] = step.epoch
         if step.state is CANCELLED:
             reason = self.branches.cancelled = step.error or ""
             raise own_cancellation(self.services.job.id, reason)
@@ -605,6 +640,12 @@ class StepRun:
         if (notes := self._payload_notes) is not None and call.cancellation is None:
             await self.services.replace_notes(None, notes, blocking=blocking)
             self._payload_notes = None
+        if self.queue_calls is not None and call.cancellation is None:
+            # A plain handler's event loop does not last, so it opens no pool.
+            blocks = blocking or self.services.handler_task() is None
+            await self.queue_calls.store_early(
+                self.services.progressed, confirms=call.type is not STEP, blocking=blocks
+            )
         step, is_replayed, unstored = call.stored, has_turn(call.stored), None
         if step is not None and step.abandoned:
             await branches.wait_for_turn(call, is_ready=call.cancellation is not None)

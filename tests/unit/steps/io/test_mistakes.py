@@ -1,6 +1,7 @@
-"""Which step results and enqueues get a warning."""
+"""Step results and enqueues that need no warning."""
 
 import asyncio
+from collections import Counter
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -52,7 +53,7 @@ async def test_a_result_keeps_its_type_without_a_warning(value, declared):
     assert await reasons(app, flow) == []
 
 
-async def test_only_a_repeated_enqueue_without_a_key_warns():
+async def test_a_replay_adds_no_job_again():
     app = rota.App()
 
     @app.enqueue_middleware
@@ -69,7 +70,7 @@ async def test_only_a_repeated_enqueue_without_a_key_warns():
 
         await app.enqueue("first")
         await app.enqueue("keyed", dedupe=rota.open_key("one"))
-        await app.enqueue("keyed_later")
+        await app.enqueue("keyed_later", {"id": uuid4()})
         if ctx.job.lease.epoch == 1:
             await app.enqueue("guarded")
         ctx.enqueue("follow_up")
@@ -79,6 +80,9 @@ async def test_only_a_repeated_enqueue_without_a_key_warns():
         await asyncio.gather(branch(), ctx.sleep("nap", 60))
         await app.enqueue("last")
 
-    found = await reasons(app, flow)
-    assert [reason.split("'")[1] for reason in found] == ["first", "between", "in_branch"]
-    assert "ctx.spawn" in found[0]
+    with in_memory(app, replay_steps=True) as queue:
+        job = await app.enqueue(flow)
+        await queue.drain(for_s=3600)
+        assert queue.job(job.id).state == "done"
+        assert [kind for kind, count in Counter(row.kind for row in queue.jobs).items() if count > 1] == ["between"]
+        assert len(queue.jobs) == 12

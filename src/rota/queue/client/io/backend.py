@@ -26,7 +26,7 @@ lazy from rota.interfaces.commands import QueuePosition
 lazy from rota.io import sync_bridge
 lazy from rota.io.postgres import migrate
 lazy from rota.io.postgres.error_classes import is_data_error, is_denied
-lazy from rota.queue.client.io import adapters, batches, bulk, steps
+lazy from rota.queue.client.io import adapters, batches, bulk, recorded_calls, steps
 lazy from rota.queue.client.io.single import statement_for
 lazy from rota.queue.client.io.streams import NextItems, StreamReaders
 lazy from rota.queue.io.schedules import schedule_rows, schedule_statement
@@ -35,6 +35,7 @@ lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.waits import WaitQueries
 lazy from rota.queue.monitor.waits import Waiting
 lazy from rota.queue.pause import Pause, PauseScope
+lazy from rota.queue.recorded_calls import RecordedCall, Reply, Request
 lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
 lazy from rota.queue.steps import Step
 lazy from rota.queue.streams import StoredItem, StreamPage
@@ -171,6 +172,14 @@ class Backend(Protocol):
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""
+        ...
+
+    def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Awaitable[Reply]:
+        """Makes and records a request between steps atomically, or returns the reply that an earlier run has got."""
+        ...
+
+    def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """The synchronous version of `once`."""
         ...
 
     def end_sleeps(self, job_id: JobId, name: str | None, *, conn: Any) -> Awaitable[bool]:
@@ -321,7 +330,10 @@ class DatabaseBackend:
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs atomically, with COPY where that is possible."""
-        if conn is None and _are_celery_tasks(jobs):
+        if conn is not None and _are_celery_tasks(jobs):
+            text = self._sql("enqueue_celery_many.sql")
+            return list(map(_enqueued, await adapters.fetch_on(conn, text, _celery_jobs(jobs), schema=self._schema())))
+        if _are_celery_tasks(jobs):
             rows = await (await self._database()).fetch(self._sql("enqueue_celery_many.sql"), *_celery_jobs(jobs))
             return list(map(_enqueued, rows))
         if conn is None:
@@ -423,6 +435,19 @@ class DatabaseBackend:
         if conn is None:
             return self.wait_for(lambda: self.enqueue_batch(jobs, then=then, conn=None))
         return batches.add_on_sync(conn, jobs, then=then, schema=self._schema())
+
+    async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """Makes and records a request between steps, in the caller's transaction or in a new one."""
+        if conn is None:
+            async with (await self._database()).transaction() as own:
+                return await self.once(request, call, conn=own)
+        return await recorded_calls.once_on(self, request, call, conn=conn, schema=self._schema())
+
+    def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """The synchronous version of `once`."""
+        if conn is None:
+            return self.wait_for(lambda: self.once(request, call, conn=None))
+        return recorded_calls.once_on_sync(self, request, call, conn=conn, schema=self._schema())
 
     async def end_sleeps(self, job_id: JobId, name: str | None, *, conn: Any) -> bool:
         """Ends sleeps, in the caller's transaction or in a new one."""

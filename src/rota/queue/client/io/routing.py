@@ -24,6 +24,7 @@ lazy from rota.io import sync_bridge
 lazy from rota.queue.client.io.streams import NextItems
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.waits import Waiting
+lazy from rota.queue.recorded_calls import RecordedCall, Reply, Request, Send
 lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
 lazy from rota.queue.steps import Step
 lazy from rota.queue.streams import StoredItem
@@ -287,6 +288,21 @@ class Router:
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""
         return self._batch_backend(jobs, then, conn).enqueue_batch_sync(jobs, then=then, conn=conn)
+
+    async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """Makes and records a request between steps, in the database to which the request itself goes."""
+        if not isinstance(request, Send):
+            return await self._batch_backend(request.jobs, request.then, conn).once(request, call, conn=conn)
+        backend = await self.with_job(request.job_id) if conn is None else self.unnamed.backend
+        return await backend.once(request, call, conn=conn)
+
+    def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """The synchronous version of `once`."""
+        if not isinstance(request, Send):
+            return self._batch_backend(request.jobs, request.then, conn).once_sync(request, call, conn=conn)
+        if conn is None:
+            return self.wait_for(lambda: self.once(request, call, conn=None))
+        return self.unnamed.backend.once_sync(request, call, conn=conn)
 
     async def end_sleeps(self, job_id: JobId, name: str | None, *, conn: Any) -> bool:
         """Ends the sleeps of a job in any database, or in that of `conn`."""

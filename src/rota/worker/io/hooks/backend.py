@@ -5,12 +5,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
 from rota.queue.new_job import checked_follow_up
+from rota.queue.recorded_calls import Enqueue, Reply
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.enqueueing import Enqueueing
+from rota.worker.io.hooks.recording import RecordingBackend
 from rota.worker.io.hooks.registry import Hook
 from rota.worker.io.hooks.sending import sending
 
@@ -19,59 +20,58 @@ from rota.worker.io.hooks.sending import sending
 class MiddlewareBackend:
     """The enqueue methods of a `Backend`, with the middleware and a span around them."""
 
-    backend: Backend
+    backend: RecordingBackend
     middleware: Sequence[Hook]
     registry: Registry
 
     @contextmanager
-    def _sending(self, jobs: Sequence[NewJob]) -> Iterator[Enqueueing]:
+    def _sending(self, asked: Enqueue) -> Iterator[tuple[Enqueueing, Enqueue]]:
+        """Yields the place for the results, and the request as the middleware has left it."""
+        jobs = asked.jobs if asked.then is None else [*asked.jobs, asked.then]
         with sending(self.middleware, jobs, self.registry) as current:
-            # This follows the middleware, which may add a key.
+            then = None if asked.then is None else checked_follow_up(current.jobs.pop())
+            yield current, Enqueue(asked.method, current.jobs, then)
             running = CURRENT.get()
-            steps = None if running is None else running._steps_if_any()
-            if steps is not None:
-                for kind in dict.fromkeys(job.kind for job in current.jobs if job.dedupe is None):
-                    steps.note_enqueue(kind)
-            yield current
-            if steps is not None:
+            if running is not None and (steps := running._steps_if_any()) is not None:
                 steps.note_enqueued(result.id for result in current.results)
+
+    async def _add(self, asked: Enqueue, conn: Any) -> Reply:
+        with self._sending(asked) as (current, sent):
+            reply = await self.backend.submit(asked, sent, conn=conn)
+            current.results = reply.jobs
+        return reply
+
+    def _add_sync(self, asked: Enqueue, conn: Any) -> Reply:
+        with self._sending(asked) as (current, sent):
+            reply = self.backend.submit_sync(asked, sent, conn=conn)
+            current.results = reply.jobs
+        return reply
 
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job."""
-        with self._sending([job]) as current:
-            current.results = [await self.backend.enqueue(current.jobs[0], conn=conn)]
-        return current.results[0]
+        return (await self._add(Enqueue("enqueue", [job]), conn)).jobs[0]
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs atomically."""
-        with self._sending(jobs) as current:
-            current.results = await self.backend.enqueue_many(current.jobs, conn=conn)
-        return list(current.results)
+        return list((await self._add(Enqueue("enqueue_many", jobs), conn)).jobs)
 
     async def enqueue_batch(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """Adds jobs atomically, as one batch."""
-        with self._sending([*jobs, then] if then else jobs) as current:
-            follow_up = checked_follow_up(current.jobs.pop()) if then else None
-            batch = await self.backend.enqueue_batch(current.jobs, then=follow_up, conn=conn)
-            current.results = batch.jobs
-        return batch
+        return _as_batch(await self._add(Enqueue("enqueue_batch", jobs, then), conn))
 
     def enqueue_sync(self, job: NewJob, *, conn: Any) -> Enqueued:
         """The synchronous version of `enqueue`."""
-        with self._sending([job]) as current:
-            current.results = [self.backend.enqueue_sync(current.jobs[0], conn=conn)]
-        return current.results[0]
+        return self._add_sync(Enqueue("enqueue", [job]), conn).jobs[0]
 
     def enqueue_many_sync(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """The synchronous version of `enqueue_many`."""
-        with self._sending(jobs) as current:
-            current.results = self.backend.enqueue_many_sync(current.jobs, conn=conn)
-        return list(current.results)
+        return list(self._add_sync(Enqueue("enqueue_many", jobs), conn).jobs)
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""
-        with self._sending([*jobs, then] if then else jobs) as current:
-            follow_up = checked_follow_up(current.jobs.pop()) if then else None
-            batch = self.backend.enqueue_batch_sync(current.jobs, then=follow_up, conn=conn)
-            current.results = batch.jobs
-        return batch
+        return _as_batch(self._add_sync(Enqueue("enqueue_batch", jobs, then), conn))
+
+
+def _as_batch(reply: Reply) -> EnqueuedBatch:
+    assert reply.batch_id is not None, "the reply to a batch has its id"
+    return EnqueuedBatch(reply.batch_id, list(reply.jobs))

@@ -55,6 +55,7 @@ async def call_with_middleware(
     entered: list[HookCall] = []
     value: Any = None
     error: BaseException | None = None
+    context._in_middleware = True
     for hook in middleware:
         if hook.is_async and run is not None:
             call: HookCall = BlockingCall(hook, context, slow_s=slow_s, run=run)
@@ -68,6 +69,7 @@ async def call_with_middleware(
             break
         entered.append(call)
     else:
+        context._in_middleware = False
         try:
             # The middleware gets `Suspended` for every suspension, whatever the handler has made of it.
             host, start = context._host, partial(handler.call, context, payload)
@@ -78,6 +80,7 @@ async def call_with_middleware(
             )
         except BaseException as raised:
             error = raised
+    context._in_middleware = True
     inside = copy_context()
     for call in reversed(entered):
         step = await call.finish(value, error)

@@ -34,6 +34,8 @@ from rota.queue.payloads.codec import cut_text, encode
 from rota.queue.payloads.payload_type import PayloadType
 from rota.queue.progress import Progress
 from rota.steps.io.command_owners import RunOwners
+from rota.steps.io.queue_calls import QueueCalls
+from rota.steps.io.run import StepRun
 from rota.steps.io.step_try import CurrentStep, step_should_stop
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.io.execution.ctx.batch_results import BatchResults
@@ -100,7 +102,9 @@ class Context(StepCalls):
         payload: The decoded payload, which is also the second argument of an `@app.job` function.
     """
 
-    __slots__ = ("_command_log", "_owners", "_session_tries", "payload")
+    __slots__ = ("_calls", "_command_log", "_in_middleware", "_owners", "_session_tries", "payload")
+
+    _in_middleware: bool
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         # `host` is not keyword-only: calling a class with a keyword builds a dict, and this runs for every job.
@@ -192,6 +196,22 @@ class Context(StepCalls):
         with sending(self._host.hooks.enqueue_middleware, [job], self._host.handler.registry) as current:
             self._host.add_follow_up(self._in_same_database(current.jobs[0]))
         return _DONE
+
+    def _is_in_task(self) -> bool:
+        """Returns False in the worker's middleware, which runs once for each run, and in a task without a job."""
+        return self.job.id.int != 0 and not getattr(self, "_in_middleware", False)
+
+    def _queue_calls(self) -> QueueCalls:
+        """Returns the calls that this run has made to the queue outside its steps."""
+        with _CREATING:
+            if not hasattr(self, "_calls"):
+                self._calls = QueueCalls(self.job.lease)
+        return self._calls
+
+    def _start_steps(self) -> StepRun:
+        run = super()._start_steps()
+        run.queue_calls = getattr(self, "_calls", None)
+        return run
 
     def _new_job(self, kind: Any, payload: Any, options: JobOptions, *, child: bool) -> NewJob:
         if child and options.get("parent") is not None:

@@ -1,0 +1,169 @@
+"""The calls that a task makes to the queue between its steps, and the records by which a replay recognizes them.
+
+A call is known by the step that precedes it and by its arguments. It gets the reply of an equal call of an earlier run,
+and each record serves one call of a run. So branches may enqueue in any order. The position of a call only shows that
+a replay has made a different one.
+
+A record counts only if it is as new as the outcome of its step. A step that runs again, after `rota.Again` or a manual
+retry, is therefore followed by new calls, in whichever database their records are.
+"""
+
+import hashlib
+import json
+from collections.abc import Sequence
+from typing import Any, Final, Literal
+from uuid import UUID
+
+from msgspec import Struct, structs
+
+from rota.errors import StepError
+from rota.model.ids import BatchId, JobId
+from rota.model.lease import Lease
+from rota.queue.job import Enqueued, NewJob
+
+_NO_ID: Final = UUID(int=0)
+_JOB_BYTES: Final = 300
+"""About the memory of a job and its result, without the payload."""
+
+
+class Enqueue(Struct, frozen=True):
+    """Adds jobs atomically. `method` names the method of a backend. Only a batch has a follow-up."""
+
+    method: Literal["enqueue", "enqueue_many", "enqueue_batch"]
+    jobs: Sequence[NewJob]
+    then: NewJob | None = None
+
+
+class Send(Struct, frozen=True):
+    """Sends a signal, a message or a wake-up. `method` names the method of a backend, which takes `args`."""
+
+    method: Literal["signal", "send", "end_sleeps"]
+    job_id: JobId
+    args: tuple[str | None, ...]
+
+
+Request = Enqueue | Send
+
+
+class Reply(Struct, frozen=True):
+    """The result of a request.
+
+    Attributes:
+        jobs, batch_id: Those of an `Enqueue`.
+        was_sent: That of a `Send`.
+        proof: A job that the request has added in a transaction which is not known to have committed.
+    """
+
+    jobs: Sequence[Enqueued] = ()
+    batch_id: BatchId | None = None
+    was_sent: bool = False
+    proof: JobId | None = None
+
+
+class RecordedCall(Struct, frozen=True):
+    """How a request is recorded.
+
+    Attributes:
+        lease: The run that makes it.
+        after_step: The preceding step, or an empty text.
+        position: Its place among the run's calls after that step, from 0.
+        digest: The result of `digest_of`.
+        since: The first run whose records count.
+        is_strict: Whether it is an error if an earlier run has made a different call at this position.
+        reply: Its result, if it has been made already.
+    """
+
+    lease: Lease
+    after_step: str
+    position: int
+    digest: str
+    since: int
+    is_strict: bool = False
+    reply: Reply | None = None
+
+
+def digest_of(request: Request) -> str:
+    """Identifies the work that a request asks for. Times, limits, metadata and traces may differ between runs."""
+    parts: list[Any]
+    if isinstance(request, Send):
+        parts = [request.method, request.job_id, *request.args]
+        if request.method != "end_sleeps":
+            parts[3] = json.loads(parts[3])
+    else:
+        parts = [request.method, [_work_of(job) for job in request.jobs], request.then and _work_of(request.then)]
+    return hashlib.sha256(json.dumps(parts, sort_keys=True, default=str).encode()).hexdigest()[:32]
+
+
+def _work_of(job: NewJob) -> list[Any]:
+    key = job.dedupe and (job.dedupe.key, job.dedupe.word)
+    return [job.kind, json.loads(job.payload), job.tenant, key, job.parent_id, sorted(job.after)]
+
+
+def has_keys(request: Request) -> bool:
+    """Returns whether keys decide what a request repeats. Its other arguments may then differ in a replay."""
+    if isinstance(request, Send):
+        return request.method == "signal" or (request.method == "send" and request.args[-1] is not None)
+    return request.then is None and all(job.dedupe is not None for job in request.jobs)
+
+
+def size_of(request: Request) -> int:
+    """Returns about how many bytes of memory a request and its reply take."""
+    if isinstance(request, Send):
+        return _JOB_BYTES + sum([len(text or "") for text in request.args])
+    return _JOB_BYTES * (len(request.jobs) + 1) + sum([len(job.payload) for job in request.jobs])
+
+
+def for_later_record(request: Request, reply: Reply, *, has_conn: bool, may_join: bool) -> Reply | None:
+    """Returns the reply with its proof, if it needs one. Returns None if nothing can show that it has committed.
+
+    Args:
+        request: The request.
+        reply: Its reply.
+        has_conn: Whether it was made on the task's connection.
+        may_join: Whether it may have joined a framework's transaction. A `Send` does so only together with its job.
+    """
+    if not (has_conn or may_join):
+        return reply
+    if isinstance(request, Send):
+        proof = None if has_conn else request.job_id
+    else:
+        proof = next((job.id for job in reply.jobs if job.created), None)
+    return None if proof is None else structs.replace(reply, proof=proof)
+
+
+def postponed(request: Request) -> Reply:
+    """Returns the reply to a request that is left to a later run."""
+    if isinstance(request, Send):
+        return Reply()
+    return Reply([Enqueued(JobId(_NO_ID), created=False)] * len(request.jobs), BatchId(_NO_ID))
+
+
+def encode_reply(reply: Reply) -> str:
+    """Returns the JSON text that is stored."""
+    jobs = [(job.id, job.created) for job in reply.jobs]
+    return json.dumps([jobs, reply.batch_id, reply.was_sent], default=str)
+
+
+def decode_reply(text: str) -> Reply:
+    """The reverse of `encode_reply`."""
+    jobs, batch_id, was_sent = json.loads(text)
+    added = [Enqueued(JobId(UUID(job_id)), created) for job_id, created in jobs]
+    return Reply(added, batch_id and BatchId(UUID(batch_id)), was_sent)
+
+
+def different_call(request: Request, call: RecordedCall) -> StepError:
+    """Returns the error for a replay that does not repeat the call of an earlier run."""
+    if isinstance(request, Send):
+        what = f"call to job {request.job_id}"
+    elif request.jobs:
+        what = f"enqueue of task {request.jobs[0].kind!r}"
+    else:
+        what = "empty batch"
+    where = f"after step {call.after_step!r}" if call.after_step else "before the first step"
+    advice = "Use ctx.spawn(name, task.new(…)), or make the call inside a step."
+    if isinstance(request, Enqueue) and any(job._execution_id for job in request.jobs):
+        advice = "Celery gives each call a new task ID, so make the call inside a step."
+    return StepError(
+        f"The {what} {where} does not match the call that an earlier run made there, so it was not made. "
+        f"Outside a step, every run must make the same calls with the same arguments. {advice}"
+    )

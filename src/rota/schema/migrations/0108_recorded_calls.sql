@@ -1,0 +1,14 @@
+-- Records the enqueues and messages of a task between its steps, so that a replay does not repeat them.
+-- routines: d838f7a8aa
+
+CREATE TABLE :"schema".recorded_calls (
+    job_id     uuid    NOT NULL,
+    epoch      bigint  NOT NULL,  -- the last run that has made the call
+    position   integer NOT NULL,  -- among that run's calls after the step, from 0
+    after_step text COLLATE "C" NOT NULL,  -- empty before the first step
+    digest     text COLLATE "C" NOT NULL,  -- of the arguments
+    reply      text,  -- JSON. Null if the call has failed.
+    proof      uuid,  -- the call counts only if this job exists, because it may have been rolled back
+    CONSTRAINT recorded_calls_pkey PRIMARY KEY (job_id, after_step, position, digest)
+);
+CREATE INDEX recorded_calls_digest ON :"schema".recorded_calls (job_id, after_step, digest, epoch);
