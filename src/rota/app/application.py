@@ -83,6 +83,7 @@ lazy from rota.webhooks.io.client import SyncWebhooks, Webhooks
 lazy from rota.webhooks.io.kind import is_configured
 lazy from rota.worker.handlers.handler import Handler
 lazy from rota.worker.io.hooks.backend import MiddlewareBackend
+lazy from rota.worker.io.hooks.recording import RecordingBackend
 lazy from rota.worker.io.worker import Worker
 
 Then = NewJob | tuple[KindOrHandler, Any]
@@ -353,10 +354,16 @@ class App(Declarations):
         return self._router if self.settings.databases or self._router.database_of else self._database_backend
 
     @property
-    def _sender(self) -> Backend:
+    def _sender(self) -> Backend | RecordingBackend:
         """The backend for signals, messages and wakes, whose job may be in a framework's open transaction."""
+        return self._joining(self._backend) if CURRENT.get() is None else self._recording(self._backend)
+
+    def _joining(self, backend: Backend) -> Backend:
         join = framework.current.join_transaction
-        return self._backend if join is None or self._replacement is not None else join(self._backend)
+        return backend if join is None or self._replacement is not None else join(backend)
+
+    def _recording(self, backend: Backend) -> RecordingBackend:
+        return RecordingBackend(self._joining(backend), backend, self._replacement or self._router)
 
     async def _store(self) -> Store:
         """Returns the job store, for commands and tests."""
@@ -490,19 +497,14 @@ class App(Declarations):
         """Returns the backend, behind any enqueue middleware and tracing, and the jobs with their tenants."""
         backend, context = self._backend, CURRENT.get()
         running = None if context is None or context.job.tenant is None else context.job
-        has_steps = context is not None and (context.job._has_steps or context._host.steps is not None)
         tenant = None if running is None else running.tenant
         inherits = tenant is not None and any(job.tenant is None for job in jobs)
         if inherits and backend is self._router and self.settings.databases:
             backend = self._router.inheriting(tenant)
         jobs = [inheriting(job, running) if inherits or job.tenant is NO_TENANT else job for job in jobs]
-        if (join := framework.current.join_transaction) is not None and self._replacement is None:
-            backend = join(backend)
-        is_wrapped = has_steps or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer())
-        return self._with_middleware(backend) if is_wrapped else backend, jobs
-
-    def _with_middleware(self, backend: Backend) -> MiddlewareBackend:
-        return MiddlewareBackend(backend, self._hooks.enqueue_middleware, self._registry)
+        if context is not None or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer()):
+            return MiddlewareBackend(self._recording(backend), self._hooks.enqueue_middleware, self._registry), jobs
+        return backend if framework.current.join_transaction is None else self._joining(backend), jobs
 
     def _prepare_batch(
         self, jobs: Sequence[NewJob], then: Then | None

@@ -40,6 +40,10 @@ BEGIN
     DELETE FROM :"schema".rejected_values WHERE ctid = ANY (part);
     room := room - cardinality(part);
 
+    part := ARRAY(SELECT ctid FROM :"schema".recorded_calls WHERE job_id = ANY (ids) LIMIT room FOR UPDATE SKIP LOCKED);
+    DELETE FROM :"schema".recorded_calls WHERE ctid = ANY (part);
+    room := room - cardinality(part);
+
     -- Before the steps, because a join would take all of its dependencies with it.
     part := ARRAY(SELECT ctid FROM :"schema".dependencies WHERE job_id = ANY (ids) LIMIT room FOR UPDATE);
     DELETE FROM :"schema".dependencies WHERE ctid = ANY (part);

@@ -17,6 +17,7 @@ from rota.io import sync_bridge
 from rota.model.ids import BatchId, JobId
 from rota.queue.admin.io.job_source import JobSource
 from rota.queue.client.io.backend import JobControl
+from rota.queue.client.io.recorded_calls import perform, perform_sync
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
 from rota.queue.history.tries import Try
@@ -26,6 +27,7 @@ from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.memory.store import MemoryStore
 from rota.queue.monitor.waits import Waiting, describe_waits
 from rota.queue.pause import Pause, PauseScope
+from rota.queue.recorded_calls import RecordedCall, Reply, Request
 from rota.queue.schedules import ScheduleRequest, ScheduleRow
 from rota.queue.steps import Step
 from rota.queue.streams import StoredItem
@@ -181,6 +183,18 @@ class MemoryBackend:
         self._store.begin_batch(batch_id, jobs=len(added), then=then, created_by=calling_job())
         self._store.close_batches([batch_id])
         return EnqueuedBatch(batch_id, added)
+
+    async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """Makes and records a request between steps, unless an earlier run has."""
+        calls = self._store.recorded_calls
+        earlier = calls.earlier_reply(request, call)
+        return earlier or calls.add(call, call.reply or await perform(self, request, conn=conn))
+
+    def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
+        """The synchronous form of `once`."""
+        calls = self._store.recorded_calls
+        earlier = calls.earlier_reply(request, call)
+        return earlier or calls.add(call, call.reply or perform_sync(self, request, conn=conn))
 
     # Managing existing jobs
 

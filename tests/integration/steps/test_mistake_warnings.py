@@ -41,7 +41,7 @@ PROGRAM = """
         return price * 2
 """
 TASKS = ("coroutine", "process", "thread")
-EVENTS = ("replay repeats an enqueue", "transaction committed early")
+EVENTS = ("transaction committed early",)
 
 
 @pytest.mark.ci
@@ -53,13 +53,13 @@ def test_each_job_warns_once_although_each_run_has_another_worker(site):
         if signal:
             site.sql("SELECT rota.signal(id, %s) FROM rota.jobs WHERE kind <> 'mail'", signal)
         worker = site.worker()
-        site.wait_until(f"count(*) = {3 * run} FROM rota.jobs WHERE kind = 'mail'")
+        site.wait_until(f"count(*) = 3 FROM rota.jobs WHERE kind <> 'mail' AND lease_epoch >= {run}")
         site.wait_until("count(*) = 0 FROM rota.jobs WHERE state = 'leased'")
         worker.signal(SIGTERM)
         assert worker.status() == 0, worker.err
         logged += [json.loads(line) for line in (worker.out + worker.err).splitlines() if line.startswith("{")]
     assert site.outcomes("kind <> 'mail'") == [("done", "25.00")] * 3
-    assert site.sql("SELECT count(*) FROM rota.jobs WHERE kind = 'mail'") == [(12,)]
+    assert site.sql("SELECT count(*) FROM rota.jobs WHERE kind = 'mail'") == [(3,)]
     expected = [(task, event) for task in TASKS for event in EVENTS]
     assert sorted((line["kind"], line["event"]) for line in logged if line["event"] in EVENTS) == expected
     assert sorted(site.sql("SELECT kind, event FROM rota.job_logs JOIN rota.jobs ON id = job_id")) == expected

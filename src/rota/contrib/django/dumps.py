@@ -27,6 +27,7 @@ RELATED: Final = {
     "deleted_dependents": "r.awaited_id = {job}.id",
     "rejected_values": "r.job_id = {job}.id",
     "cancelled_parents": "r.job_id = {job}.id",
+    "recorded_calls": "r.job_id = {job}.id",
 }
 """The tables with rows of a job, in the order in which they are restored, and the condition that finds those rows."""
 

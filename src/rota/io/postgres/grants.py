@@ -38,7 +38,7 @@ _PRIVILEGES: Final = {
         "SELECT ON": "waiting webhook_targets",
         "INSERT ON": """pending_signals pending_messages pending_wakes dependencies
             webhook_emitted_events webhook_event_deliveries""",
-        _WRITE: """schedules celery_values celery_schedules celery_chords celery_chord_parts
+        _WRITE: """recorded_calls schedules celery_values celery_schedules celery_chords celery_chord_parts
             celery_messages celery_subscriptions celery_bindings celery_old_brokers""",
         _CALL: "job_exists can_await runs_after",
     },

@@ -14,7 +14,6 @@ class Mistake(StrEnum):
 
     RESULT_CHANGES = "step result changes"
     EARLY_COMMIT = "transaction committed early"
-    REPEATED_ENQUEUE = "replay repeats an enqueue"
     SHORT_SOUND = "short sound"
     PROGRESS_RANGE = "progress out of range"
 

@@ -16,6 +16,7 @@ from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.jobs import MemoryJobs
 from rota.queue.memory.leases import MemoryLeases
+from rota.queue.memory.recorded_calls import MemoryRecordedCalls
 from rota.queue.memory.retries import MemoryRetries
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.schedules import MemorySchedules
@@ -35,6 +36,7 @@ class MemoryStore:
         rows: The job tables.
         steps: The steps, signals and dependencies of jobs.
         streams: The items that jobs emit.
+        recorded_calls: Their calls to the queue between steps.
         schedules: The stored schedules.
         fleet: The declared kinds, passes and pauses.
     """
@@ -63,6 +65,7 @@ class MemoryStore:
         self.rows = rows
         self.steps = steps
         self.streams = steps.streams
+        self.recorded_calls = MemoryRecordedCalls()
         self.schedules = MemorySchedules(rows, enqueuer, jobs, steps)
         self.fleet = fleet
         self._batches = batches
