@@ -55,6 +55,9 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     Attributes:
         steps: At least the first step that is unfinished, failed, abandoned or chosen, and all later ones. Also all
             waits, the step that was called last, and those that have overlapped an abandoned or chosen step.
+        step_count: The number of all its steps.
+        sent_after: The steps after which the task has enqueued or sent something, with an empty name for its start.
+            Only a retry from a step needs them.
         has_finished_steps: Whether any of its steps is done.
         failed_step: The step whose failure has ended the job.
         undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
@@ -75,6 +78,8 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     run_after: datetime
     epoch: int = 0
     for_runner: bool = False
+    step_count: int = 0
+    sent_after: list[str] = []
     has_finished_steps: bool = False
     steps: list[Step] = []
     failed_step: str | None = None
@@ -256,8 +261,10 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     if outcome in (RetryOutcome.LEASED, RetryOutcome.RUNNER, RetryOutcome.DONE, RetryOutcome.NO_SUCH_STEP):
         return plan
     step_notes = _step_notes(job, steps) if continues or choice.from_step is not None else ()
-    repeat_notes = () if choice.from_step is None else _repeat_notes(job, steps, choice.from_step)
-    notes = [*step_notes, *repeat_notes, *_notes(job, plan)]
+    notes = [*step_notes]
+    if choice.from_step is not None:
+        notes += [*_repeat_notes(job, steps, choice.from_step), *_race_notes(job, steps)]
+    notes += _notes(job, plan)
     if outcome is RetryOutcome.NEEDS_CHOICE and (is_outdated or not later):
         notes.append(f"To run it anyway, retry it by its ID: `{ROTA} jobs retry {job.id}`.")
     return structs.replace(plan, notes=notes)
@@ -292,7 +299,16 @@ def _repeat_notes(job: RetryFacts, steps: StepChanges, from_step: str) -> Iterat
     repeated = [step.name for step in job.steps if step.name in again and step.type in WITH_EFFECT]
     if repeated not in ([], [from_step]):
         yield f"It repeats {_all_listed('step', repeated)}."
+    sent_after = set(job.sent_after)
+    if "" in sent_after and len(gone) == job.step_count:
+        yield "It repeats the enqueues and messages before its first step."
+    if preceding := [step.name for step in gone if step.name in sent_after]:
+        yield f"It repeats the enqueues and messages after {_all_listed('step', preceding)}."
 
+
+def _race_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
+    gone = removed(steps, job.steps)
+    again = {*steps.reopened, *(step.name for step in gone)}
     earlier = [step for step in gone if (step.number or 0) < (steps.clears_from or 0)]
     if rivals := [step.name for step in earlier if step.type not in WITH_EFFECT]:
         yield f"It also waits again at {_all_listed('step', rivals)}, because a race starts again as a whole."

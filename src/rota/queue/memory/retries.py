@@ -26,6 +26,7 @@ from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.leases import MemoryLeases
+from rota.queue.memory.recorded_calls import MemoryRecordedCalls
 from rota.queue.memory.rows import LastRun, MemoryRows
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.steps import StepState
@@ -43,6 +44,7 @@ class MemoryRetries:
         *,
         dependencies: MemoryDependencies,
         steps: MemorySteps,
+        calls: MemoryRecordedCalls,
     ) -> None:
         self._rows = rows
         self._enqueuer = enqueuer
@@ -50,6 +52,7 @@ class MemoryRetries:
         self._leases = leases
         self._dependencies = dependencies
         self._steps = steps
+        self._calls = calls
 
     def plan_retry(self, job_id: JobId, choice: StepChoice = NO_CHOICE, *, now: datetime | None = None) -> RetryPlan:
         """Returns what `retry` would do. Raises `JobNotFound` if there is no such job."""
@@ -144,6 +147,8 @@ class MemoryRetries:
             now=at,
             run_after=row.run_after,
             epoch=row.lease_epoch,
+            step_count=len(steps),
+            sent_after=self._calls.preceding_steps(row.id),
             has_finished_steps=has_finished_steps,
             steps=steps,
             failed_step=run.failed_step,

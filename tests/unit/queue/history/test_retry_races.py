@@ -70,3 +70,12 @@ def test_the_plan_names_each_step_that_it_repeats():
     names = "'ship', 'charge-3', 'charge-4', 'charge-5', 'charge-6', 'mail'"
     assert plan(job, from_step="ship").notes == [f"It repeats steps {names}."]
     assert plan(job, from_step="mail").notes == []
+
+
+def test_the_plan_names_the_enqueues_between_the_steps_that_it_clears():
+    job = facts(step("pause", 1, type="sleep"), step("ship", 2), step_count=2, sent_after=["", "pause"])
+    assert plan(job, from_step="ship").notes == []
+    assert plan(job, from_step="pause").notes[1:] == [
+        "It repeats the enqueues and messages before its first step.",
+        "It repeats the enqueues and messages after step 'pause'.",
+    ]

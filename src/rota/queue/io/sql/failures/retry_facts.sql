@@ -34,7 +34,9 @@ SELECT CAST(json_strip_nulls(json_build_object(
     'after', ARRAY(SELECT d.awaited_id FROM :"schema".dependencies AS d
                    WHERE d.job_id = e.id AND d.cancels AND d.state <> 'done'),
     'joins', joins.jobs,
-    'has_finished_steps', bounds.has_finished_steps,
+    'has_finished_steps', bounds.has_finished_steps, 'step_count', bounds.step_count,
+    'sent_after', ARRAY(SELECT DISTINCT c.after_step FROM :"schema".recorded_calls AS c
+                        WHERE c.job_id = e.id AND c.reply IS NOT NULL AND CAST($2 AS text) IS NOT NULL),
     'steps', ARRAY(
         SELECT to_json(step) FROM (
             SELECT s.name, s.type, s.state, s.number, left(s.result, 0) AS result, s.error_class, s.started_at, s.ended_at,
@@ -65,7 +67,8 @@ CROSS JOIN LATERAL (
         FROM :"schema".dependencies AS d WHERE d.job_id = e.id AND d.final GROUP BY d.step) AS one
 ) AS joins
 CROSS JOIN LATERAL (
-    SELECT count(*) FILTER (WHERE s.state = 'done') > 0 AS has_finished_steps, max(s.after_turn) AS last_after_turn,
+    SELECT count(*) AS step_count, count(*) FILTER (WHERE s.state = 'done') > 0 AS has_finished_steps,
+           max(s.after_turn) AS last_after_turn,
            min(s.after_turn) FILTER (WHERE s.abandoned OR s.name = CAST($2 AS text)) AS first_after_turn,
            min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting', 'cancelled') OR s.abandoned OR s.name = CAST($2 AS text)
                                     OR joins.jobs -> s.name IS NOT NULL) AS first_number
