@@ -130,7 +130,7 @@ async def test_only_a_replay_with_a_different_call_fails(program, monkeypatch):
 
 
 @pytest.mark.ci
-async def test_a_retry_repeats_only_the_calls_after_the_steps_that_it_repeats(program):
+async def test_a_retry_repeats_only_the_calls_after_the_steps_that_it_repeats(program, caplog):
     app, mail, rounds = program.app, program.mail, []
 
     @app.job(retry=rota.Fixed(60))
@@ -157,6 +157,7 @@ async def test_a_retry_repeats_only_the_calls_after_the_steps_that_it_repeats(pr
         await app.jobs.retry(ids=[job.id], **choice)
         await program.drain()
         assert sorted(program.mails) == mails
+    assert "It repeats the enqueues and messages after step 'b'." in caplog.text
 
 
 async def test_a_message_is_sent_once_and_middleware_enqueues_in_each_run(program):

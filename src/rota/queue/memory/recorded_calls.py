@@ -42,6 +42,10 @@ class MemoryRecordedCalls:
             raise different_call(request, call)
         return None
 
+    def preceding_steps(self, job_id: JobId) -> list[str]:
+        """Returns the steps of a job after which it has made a call."""
+        return [name for (owner, name), records in self._records.items() if owner == job_id and records]
+
     def add(self, call: RecordedCall, reply: Reply) -> Reply:
         """Records a call, and returns its reply as it is stored."""
         record = _Record(call.lease.epoch, call.position, call.digest, structs.replace(reply, proof=None))

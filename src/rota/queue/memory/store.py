@@ -60,12 +60,13 @@ class MemoryStore:
         leases = self.leases_class(rows, enqueuer, batches, fleet, history, steps=steps)
         jobs = self.jobs_class(rows, enqueuer, batches, leases, history, dependencies=dependencies, steps=steps)
         conditions = MemoryConditions(rows, batches, fleet, leases.is_stalled)
-        retries = MemoryRetries(rows, enqueuer, batches, leases, dependencies=dependencies, steps=steps)
+        calls = MemoryRecordedCalls()
+        retries = MemoryRetries(rows, enqueuer, batches, leases, dependencies=dependencies, steps=steps, calls=calls)
 
         self.rows = rows
         self.steps = steps
         self.streams = steps.streams
-        self.recorded_calls = MemoryRecordedCalls()
+        self.recorded_calls = calls
         self.schedules = MemorySchedules(rows, enqueuer, jobs, steps)
         self.fleet = fleet
         self._batches = batches
