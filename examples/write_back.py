@@ -1,7 +1,8 @@
 """Keeps a comment on a pull request up to date, with one request for a burst of changes.
 
 Each change enqueues a write-back in its own transaction. A queued key lets only one write-back wait for each pull
-request. A running job does not hold that key, so a change during the run gets a write-back of its own.
+request. That job starts only after the changes have committed. A change during its run gets a write-back of its own,
+which runs after it.
 """
 
 import asyncio
@@ -31,9 +32,7 @@ async def post_comment(number: int, text: str) -> None:
 async def set_status(conn: asyncpg.Connection, number: int, title: str, status: str) -> None:
     """Changes a ticket, as a web request would. It does not wait for the code host."""
     async with conn.transaction():
-        repository = await conn.fetchval(
-            "SELECT repository FROM write_back.pull_requests WHERE number = $1 FOR UPDATE", number
-        )
+        repository = await conn.fetchval("SELECT repository FROM write_back.pull_requests WHERE number = $1", number)
         await conn.execute(
             "INSERT INTO write_back.tickets VALUES ($1, $2, $3) "
             "ON CONFLICT (pull_request, title) DO UPDATE SET status = excluded.status",
@@ -45,14 +44,12 @@ async def set_status(conn: asyncpg.Connection, number: int, title: str, status: 
         await write_back.using(tenant=repository, dedupe=key, conn=conn).aenqueue(number)
 
 
-# One job at a time for each repository, on all workers, so that an old comment cannot overwrite a newer one.
+# One job at a time for each repository, on all workers, so that no repository floods the code host.
 @app.task(tenant_limit=1, max_tries=5)
 async def write_back(number: int) -> None:
     """Posts the current state of the tickets. The payload names the pull request, and not the change."""
     ctx = rota.current()
     async with ctx.connection() as conn:
-        # A change that found this job in the queue added no other, and may not have committed yet. Wait for it.
-        await conn.execute("SELECT FROM write_back.pull_requests WHERE number = $1 FOR SHARE", number)
         tickets = await conn.fetch("SELECT * FROM write_back.tickets WHERE pull_request = $1 ORDER BY title", number)
     await post_comment(number, ", ".join(f"{ticket['title']} is {ticket['status']}" for ticket in tickets))
 

@@ -5,7 +5,7 @@ import pytest
 import rota
 from rota.queue.job import Outcome, State
 from rota.queue.new_job import build_job
-from rota.queue.steps import Succeeded
+from rota.queue.steps import Join, Rejected, Succeeded
 from tests.conformance.endings import ENDINGS, end
 from tests.conformance.test_duplicates import MERGE, QUEUED, REPLACE, add, run_all
 from tests.conformance.test_start_conditions import admit, start, start_only
@@ -157,3 +157,35 @@ async def test_a_merge_keeps_the_progress_only_if_it_just_appends(queue, added, 
     await queue.finish_one(await start_only(queue, job_id), Outcome.RETRY, progress="2", keyed=True)
     await queue.enqueue(build_job("work", added, dedupe=MERGE))
     assert (await queue.row(job_id)).progress == ("2" if is_kept else None)
+
+
+@pytest.mark.parametrize("through", [None, "after", "order_key"])
+async def test_a_job_cannot_wait_for_the_next_job_of_its_own_key(queue, through):
+    lease = await start_only(queue, await add(queue, "1", REPLACE))
+    second = await add(queue, "2", REPLACE, order_key="o")
+    options = {"after": {"after": [second]}, "order_key": {"order_key": "o"}}
+    awaited = await add(queue, "report", **options[through]) if through else second
+    cause = f"job {second} cannot start before job {lease.job_id} has ended"
+    assert cause in await refusal_of_join(queue, lease, awaited)
+    with pytest.raises(rota.RotaError, match=cause):
+        await queue.call("await_result", lease.job_id, awaited)
+
+
+@pytest.mark.parametrize("first", ["parent joins", "parent awaits the result", "child joins"])
+async def test_a_job_cannot_wait_for_it_through_a_child(queue, first):
+    parent = await start_only(queue, await add(queue, "1", QUEUED))
+    child = await start_only(queue, await add(queue, "child"))
+    second = await add(queue, "2", QUEUED)
+    waits = [(parent, child.job_id), (child, second)]
+    if first == "child joins":
+        waits.reverse()
+    if first == "parent awaits the result":
+        await queue.call("await_result", parent.job_id, child.job_id)
+    else:
+        assert await refusal_of_join(queue, *waits[0]) is None
+    assert "could never end" in await refusal_of_join(queue, *waits[1])
+
+
+async def refusal_of_join(queue, lease, awaited):
+    outcome = await write(queue, Join(lease, "join", 1, jobs=(awaited,)))
+    return outcome.reason if isinstance(outcome, Rejected) else None

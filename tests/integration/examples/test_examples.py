@@ -120,20 +120,21 @@ async def test_changes_during_a_write_back_share_one_later_write(load, db):
     assert host.calls == [(7, "a is open"), (8, "b is open"), (7, "a is done")]
 
 
-async def test_a_write_back_includes_a_change_that_commits_after_it_has_started(load, db, migrated_dsn):
+async def test_a_write_back_includes_a_change_that_commits_after_it_was_due(load, db, migrated_dsn):
     example = await load("write_back")
     host = example.post_comment = Gate()
     host.open.set()
-    await db.execute("INSERT INTO write_back.pull_requests VALUES (7, 'shop')")
+    await db.execute("INSERT INTO write_back.pull_requests VALUES (7, 'shop'), (8, 'wiki')")
     await example.set_status(db, 7, "a", "open")
+    await example.set_status(db, 8, "b", "open")
     change = db.transaction()
     await change.start()
     await example.set_status(db, 7, "a", "done")
     async with working(example.app):
-        await until(db, "SELECT bool_or(pg_backend_pid() = ANY(pg_blocking_pids(pid))) FROM pg_locks", True)
+        await host.called(1)
         await change.commit()
-        await until(db, "SELECT array_agg(state::text) FROM rota.jobs", ["done"])
-    assert host.calls == [(7, "a is done")]
+        await until(db, "SELECT array_agg(state::text) FROM rota.jobs", ["done"] * 2)
+    assert host.calls == [(8, "b is open"), (7, "a is done")]
 
 
 @pytest.mark.soak

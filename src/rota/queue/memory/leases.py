@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from rota.errors import RotaError
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
 from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
@@ -40,6 +41,7 @@ from rota.queue.memory.fleet import MemoryFleet
 from rota.queue.memory.history import History
 from rota.queue.memory.limits import Starts, by_turns
 from rota.queue.memory.rows import LastRun, MemoryRows, after
+from rota.queue.memory.serial_keys import key_cycle
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import notes_of, with_its_notes
@@ -317,8 +319,15 @@ class MemoryLeases:
         return state
 
     def await_result(self, running: JobId, awaited: JobId) -> None:
-        """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
-        if awaited in self._rows.tenant_from:
+        """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock.
+
+        Raises:
+            RotaError: The wait could never end, because of a unique key.
+        """
+        cycle = key_cycle(self._rows, running, [awaited], self._steps.awaited_by, self._rows.clock())
+        if cycle is not None:
+            raise RotaError(f"Cannot wait for the result of job {awaited}: {cycle}.")
+        if awaited in self._rows.tenant_from or running in self._rows.serial_keys:
             self._rows.awaited_results[running].add(awaited)
 
     def is_stalled(self, row: JobRow, at: datetime) -> bool:
@@ -358,7 +367,12 @@ class MemoryLeases:
         awaited = []
         for job_id in self._rows.awaited_results.get(row.id, ()):
             job = self._rows.open.get(job_id)
-            if job is not None and job.kind == row.kind and job.tenant == row.tenant:
+            if (
+                job is not None
+                and job_id in self._rows.tenant_from
+                and job.kind == row.kind
+                and job.tenant == row.tenant
+            ):
                 awaited.append(job)
         return awaited
 

@@ -9,6 +9,7 @@ from uuid import UUID
 
 import msgspec
 
+from rota.errors import RotaError
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.arguments.validation import PRIORITY_MIN
@@ -304,8 +305,14 @@ class Claims(StorePart):
         return {row["kind"] for row in await self._sql.fetch("count_leases.sql", list(kinds))}
 
     async def await_result(self, running: JobId, awaited: JobId) -> None:
-        """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock."""
-        await self._sql.fetch("await_result.sql", running, awaited)
+        """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock.
+
+        Raises:
+            RotaError: The wait could never end, because of a unique key.
+        """
+        (row,) = await self._sql.fetch("await_result.sql", running, awaited)
+        if row["cycle"] is not None:
+            raise RotaError(f"Cannot wait for the result of job {awaited}: {row['cycle']}.")
 
     async def unclaimed(self, job_id: JobId, *, kinds: Sequence[str], now: datetime | None = None) -> dict[str, int]:
         """Counts, by kind, the due and unclaimed jobs that are ahead of this job.

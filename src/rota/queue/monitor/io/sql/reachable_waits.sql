@@ -1,6 +1,6 @@
 -- Follows the waits of jobs in one snapshot, to search for cycles. See Waiter in rota.queue.monitor.cycles.
--- Without a job, it starts at the jobs of which every cycle has one: a running job that waits, a job with an order key,
--- or an awaited job that waits for a newer one.
+-- Without a job, it starts at the jobs of which every cycle has one: a running job that waits, a job with an order key
+-- or a serial key, or an awaited job that waits for a newer one.
 -- Parameters: $1 id uuid or null, $2 most jobs integer, $3 now timestamptz or null.
 -- Rows, the nearest first: waiter jsonb.
 -- Locks: none.
@@ -18,7 +18,7 @@ WITH RECURSIVE handlers AS MATERIALIZED (
     -- The dependencies on jobs that may themselves be waiting.
     SELECT d.job_id, d.step, d.awaited_id FROM :"schema".dependencies AS d
     WHERE d.state IS NULL AND d.type <> 'spawn'
-      AND (SELECT o.lease_epoch > 0 OR o.own_run_after IS NOT NULL OR o.order_key IS NOT NULL
+      AND (SELECT o.lease_epoch > 0 OR o.own_run_after IS NOT NULL OR o.order_key IS NOT NULL OR o.serial_key IS NOT NULL
                   OR o.key_stage = 'limit' AND (SELECT handlers.waits IS NOT NULL FROM handlers)
            FROM :"schema".open_jobs AS o WHERE o.id = d.awaited_id)
 ), reached(id, waiter) AS (
@@ -29,7 +29,7 @@ WITH RECURSIVE handlers AS MATERIALIZED (
         SELECT jsonb_object_keys(handlers.waits)::uuid FROM handlers
         UNION ALL
         (SELECT edge.job_id FROM edge WHERE $1 IS NULL GROUP BY edge.job_id
-         HAVING (SELECT o.order_key IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = edge.job_id)
+         HAVING (SELECT coalesce(o.order_key, o.serial_key) IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = edge.job_id)
                 OR bool_or(edge.awaited_id >= edge.job_id) AND (
                     SELECT true FROM :"schema".dependencies AS d
                     WHERE d.awaited_id = edge.job_id AND d.type <> 'spawn' LIMIT 1)
@@ -51,9 +51,10 @@ WITH RECURSIVE handlers AS MATERIALIZED (
                     SELECT jsonb_agg(given.id::uuid || ARRAY(
                         SELECT b.id FROM :"schema".open_jobs AS b WHERE b.batch_id = given.id::uuid LIMIT $2))
                     FROM jsonb_array_elements_text(handler.wait -> 'awaited') AS given(id))
-                WHEN head.id IS NOT NULL OR o.own_run_after IS NOT NULL THEN jsonb_build_array(array_remove(
-                    head.id || ARRAY(SELECT edge.awaited_id FROM edge
-                                     WHERE edge.job_id = o.id AND edge.step = '' AND o.own_run_after IS NOT NULL), NULL))
+                WHEN coalesce(head.id, ahead.id) IS NOT NULL OR o.own_run_after IS NOT NULL THEN jsonb_build_array(array_remove(
+                    ARRAY[head.id, ahead.id] || ARRAY(
+                        SELECT edge.awaited_id FROM edge
+                        WHERE edge.job_id = o.id AND edge.step = '' AND o.own_run_after IS NOT NULL), NULL))
                 ELSE suspended.joins END))
         FROM (SELECT o.* FROM :"schema".open_jobs AS o WHERE o.id = reached.id AND reached.waiter IS NULL OFFSET 0) AS o
         CROSS JOIN LATERAL (SELECT handlers.waits -> o.id::text AS wait FROM handlers) AS handler
@@ -62,6 +63,7 @@ WITH RECURSIVE handlers AS MATERIALIZED (
               AND o.has_turn IS NOT FALSE AND k.has_turn IS NOT FALSE
             ORDER BY k.has_turn, k.id LIMIT 1
         ) AS head ON true
+        CROSS JOIN LATERAL (SELECT :job_ahead(o, coalesce($3, now())) AS id OFFSET 0) AS ahead
         CROSS JOIN LATERAL (
             SELECT bool_or(s.type <> 'join') AS has_other_waits,
                    jsonb_agg(ARRAY(SELECT edge.awaited_id FROM edge WHERE edge.job_id = o.id AND edge.step = s.name))
