@@ -24,7 +24,7 @@ from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.conditions import checked_hold
-from rota.queue.job import ENDED, BatchStatus, ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
+from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.new_job import (
     NO_TENANT,
     JobOptions,
@@ -812,10 +812,11 @@ class App(Declarations):
             JobCancelled: The job was cancelled.
             ResultTimeout: The job did not end in time. It is not cancelled.
             JobNotFound: No job has this ID.
+            RotaError: A task calls this, and a unique key keeps the job from starting before that task has ended.
             DatabaseError: The database cannot be used.
         """
-        if timeout_s != 0 and (running := _tenant_job()):
-            await self._record_wait(running.id, job_id_of(job))
+        if timeout_s != 0 and (running := CURRENT.get()):
+            await self._record_wait(running.job.id, job_id_of(job))
         return await self._backend.result(job_id_of(job), timeout_s=to_seconds(timeout_s))
 
     async def _record_wait(self, running: JobId, awaited: JobId) -> None:
@@ -949,7 +950,7 @@ class App(Declarations):
         for_s = to_seconds(for_s)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
         store = await self._at_home(tenant)._backend.asked()
-        by_job = running.id if (running := _tenant_job()) and running.tenant == tenant else None
+        by_job = running.id if (running := CURRENT.get()) and running.tenant == tenant else None
         await store.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
 
     async def resume(
@@ -1115,12 +1116,6 @@ class _OnDatabase(App):
         await self._client.stop()
 
 
-def _tenant_job() -> ClaimedJob | None:
-    """Returns the running job, if there is one and it has a tenant."""
-    running = CURRENT.get()
-    return None if running is None or running.job.tenant is None else running.job
-
-
 def _blocking[**P, T](
     method: Callable[Concatenate[App, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[SyncApp, P], T]:
@@ -1234,8 +1229,8 @@ class SyncApp:
             RotaError: An event loop is running in this thread, and the call would block it. The errors of
                 `App.result` apply too.
         """
-        if timeout_s != 0 and (running := _tenant_job()):
-            self._app._backend.wait_for(lambda: self._app._record_wait(running.id, job_id_of(job)))
+        if timeout_s != 0 and (running := CURRENT.get()):
+            self._app._backend.wait_for(lambda: self._app._record_wait(running.job.id, job_id_of(job)))
         return self._app._backend.result_sync(job_id_of(job), timeout_s=to_seconds(timeout_s))
 
     def stream(self, job: UUID | str | Enqueued, *, offset: int = 0) -> Iterator[StreamItem]:

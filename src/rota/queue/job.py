@@ -137,7 +137,7 @@ def queued_key(key: str) -> Dedupe:
     """Returns a key that allows one queued job at a time, to pass as `dedupe=`.
 
     While a job with this key is queued, enqueueing the key again returns that job. A running job does not count, so one
-    more can be queued behind it.
+    more can be queued, which starts when that one has ended.
 
     Args:
         key: 1 to 500 characters.

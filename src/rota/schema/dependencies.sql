@@ -119,6 +119,7 @@ CREATE FUNCTION :"schema".write_join(
 ) RETURNS :"schema".steps
     LANGUAGE plpgsql VOLATILE SET enable_seqscan = off SET jit = off AS $function$
 DECLARE
+    cycle    text;
     is_open  boolean;
     last_end timestamptz;
     stored   :"schema".steps;
@@ -126,6 +127,10 @@ BEGIN
     IF :"schema".begin_step(of_job, of_epoch, of_name, of_number, 'join', clock) THEN
         IF of_job = ANY (jobs) THEN
             RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'rota: a job cannot join itself';
+        END IF;
+        cycle := :"schema".key_cycle(of_job, jobs, clock);
+        IF cycle IS NOT NULL THEN
+            RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'rota: ' || cycle;
         END IF;
         INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step)
         SELECT of_job, j.id, j.position, 'join', of_name FROM unnest(jobs) WITH ORDINALITY AS j(id, position);

@@ -172,7 +172,7 @@
 
 -- The job that has to end before this queued one may start, because they have the same serial key, or null.
 :job_ahead(job, now) =
-    CASE WHEN {job}.serial_key IS NOT NULL THEN :"schema".job_ahead(
+    CASE WHEN {job}.serial_key IS NOT NULL AND {job}.has_turn IS NOT FALSE THEN :"schema".job_ahead(
         {job}.serial_key, {job}.id, {job}.serial_turn, {job}.has_turn OR {job}.key_stage = 'admitted',
         coalesce({job}.parked_at, {job}.run_after), {now}) END
 

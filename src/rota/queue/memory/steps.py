@@ -18,6 +18,7 @@ from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.handover import StandbyEnqueue, outlives, unserved
 from rota.queue.memory.messages import Mailbox
 from rota.queue.memory.rows import MemoryRows, after
+from rota.queue.memory.serial_keys import key_cycle
 from rota.queue.memory.streams import MemoryStreams
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.steps import (
@@ -229,12 +230,23 @@ class MemorySteps:
         result = None if child.created else "false"
         return structs.replace(step, state=StepState.DONE, result=result, ended_at=at, child_id=child.id)
 
+    def awaited_by(self, job_id: JobId) -> list[JobId]:
+        """Returns the open jobs that a job joins, runs after, or has left its work to."""
+        awaited = self._dependencies.after(job_id)
+        steps = self._steps.get(job_id, {})
+        for name, outcomes in self._joins.get(job_id, {}).items():
+            if name in steps and steps[name].state is StepState.WAITING and not steps[name].abandoned:
+                awaited += outcomes
+        return [one.id for one in awaited if one.id in self._rows.open]
+
     def _join(self, step: Step, write: Join, at: datetime, *, is_new: bool) -> Step | Rejected:
         job_id = write.lease.job_id
         joins = self._joins.setdefault(job_id, {})
         if is_new:
             if job_id in write.jobs:
                 return Rejected("a job cannot join itself")
+            if cycle := key_cycle(self._rows, job_id, write.jobs, self.awaited_by, at):
+                return Rejected(cycle)
             unknown = self._dependencies.unknown(job_id, write.jobs)
             if unknown is not None:
                 return Rejected(f"there is no job {unknown}")
