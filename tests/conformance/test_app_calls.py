@@ -132,13 +132,13 @@ async def test_a_job_is_in_the_queue_of_its_task_unless_it_names_one(app) -> Non
         assert await app.pauses() == []
 
 
-async def test_a_batch_without_new_jobs_ends_at_once(app) -> None:
+async def test_a_batch_without_open_jobs_ends_at_once(app) -> None:
     async with draining(app):
-        key = rota.open_key("k")
-        await app.enqueue("part", dedupe=key)
+        key = rota.forever_key("k")
+        await app.cancel(await app.enqueue("part", dedupe=key))
         for jobs in ([], [app.new("part", dedupe=key)]):
             batch = await app.batch_status((await app.enqueue_batch(jobs, then=("whole", {}))).id)
-            assert (batch.jobs, batch.open) == (0, 0)
+            assert (batch.jobs, batch.open) == (len(jobs), 0)
             assert (await app.status(batch.then_id)).state == "queued"
 
 

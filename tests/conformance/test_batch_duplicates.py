@@ -154,6 +154,21 @@ async def test_a_batch_waits_for_its_creator_unless_that_waits_for_a_signal(queu
     assert await outcomes(queue, batch_id) == [(state, None)]
 
 
+@pytest.mark.parametrize("polls", [False, True])
+async def test_the_next_job_of_a_waiting_creators_key_runs_outside_the_batch(queue, polls):
+    lease = await started(queue, dedupe=queued_key("k"))
+    jobs = NewJob("plain"), NewJob("work", dedupe=queued_key("k")), NewJob("plain")
+    batch_id, (_, successor, _) = await queue.add_batch(*jobs, created_by=lease.job_id)
+    if polls:
+        await reader_of(queue).polled(batch_id, lease.job_id)
+    else:
+        await write(queue, Wait(lease, "end", 1))
+        await suspend(queue, lease, "end")
+    assert await outcomes(queue, batch_id) == [(State.QUEUED, None), (State.FAILED, None), (State.QUEUED, None)]
+    row = await queue.row(successor)
+    assert (row.state, row.batch_id) == (State.QUEUED, None)
+
+
 @pytest.mark.parametrize("polls_first", [False, True])
 async def test_a_batch_does_not_wait_for_a_job_that_joins_its_polling_creator(queue, polls_first):
     parent, child = await started(queue, dedupe=open_key("k")), await started(queue)

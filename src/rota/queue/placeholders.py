@@ -12,7 +12,7 @@ PAUSE_S_MAX: Final = 3600.0
 """A batch waits only for a repetition with a shorter delay."""
 
 REPEATS: Final = "that job repeats with rota.Again, and may never end"
-WAITS_FOR_BATCH: Final = "that job waits for the batch"
+WAITS_FOR_BATCH: Final = "that job waits for the batch, or for a job that does"
 
 
 def repeats_max(*, pause_s: float, has_changed: bool) -> int:

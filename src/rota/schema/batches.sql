@@ -27,28 +27,29 @@ DECLARE
     ended_ids uuid[];
     batch_ids uuid[];
 BEGIN
+    -- The users of a tenant can read its jobs, so a job that gets another's result or error has none.
+    UPDATE :"schema".open_jobs AS o SET tenant = NULL
+    FROM :"schema".dependencies AS d
+    WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND NOT d.final
+      AND (d.result <> 'null' OR d.error IS NOT NULL AND NOT d.other_tenant)
+      AND o.id BETWEEN d.job_id AND d.job_id AND o.tenant IS NOT NULL AND o.tenant IS DISTINCT FROM coalesce(
+          (SELECT j.tenant FROM (:job_by_id(jobs, d.awaited_id)) AS j),
+          (SELECT k.tenant FROM :"schema".key_outcome(d.awaited_id) AS k));
+
     WITH outcome AS MATERIALIZED (
-        SELECT d.job_id, d.state, d.result, d.result_notes,
+        SELECT d.job_id, d.state AS end_state, d.result, d.result_notes,
                CASE WHEN d.other_tenant AND d.state <> 'done' AND NOT d.final
-                    THEN 'Its duplicate, a job of another tenant, ended as ' || d.state ELSE d.error END AS error,
-               NOT d.final AND (d.result <> 'null' OR d.error IS NOT NULL AND NOT d.other_tenant) AS has_holders_data,
-               coalesce((SELECT j.tenant FROM :"schema".jobs AS j WHERE j.id = d.awaited_id),
-                        (SELECT k.tenant FROM :"schema".key_outcomes AS k WHERE k.job_id = d.awaited_id)) AS tenant
+                    THEN 'Its duplicate, a job of another tenant, ended as ' || d.state ELSE d.error END AS error
         FROM :"schema".dependencies AS d
         WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND d.state IS NOT NULL
     ), ended AS (
         DELETE FROM :"schema".open_jobs AS o USING outcome WHERE o.id BETWEEN outcome.job_id AND outcome.job_id
-        RETURNING o.*
+        RETURNING o.*, outcome.*
     ), kept AS (
-        INSERT INTO :"schema".ended_jobs
-            (id, kind, payload, payload_notes, priority, tenant_from, queue, trace, baggage, parent_id, batch_id, place,
-             created_at, run_after, lease_epoch, tries, finished_at, state, last_error, result, result_notes, tenant)
-        SELECT o.id, o.kind, o.payload, o.payload_notes, o.priority, o.tenant_from, o.queue, o.trace, o.baggage,
-               o.parent_id, o.batch_id, o.place, o.created_at, o.own_run_after, 0, 0,
-               coalesce(at, greatest(now(), o.created_at)), outcome.state, outcome.error, outcome.result, outcome.result_notes,
-               -- The users of a tenant can read its jobs, so a job with another's data has none.
-               CASE WHEN o.tenant = outcome.tenant OR outcome.has_holders_data IS NOT TRUE THEN o.tenant END
-        FROM ended AS o JOIN outcome ON outcome.job_id = o.id
+        INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, result, result_notes, :carried_columns)
+        SELECT end_state, coalesce(at, greatest(now(), created_at)), own_run_after, tries, error, result, result_notes,
+               :carried_columns
+        FROM ended
         RETURNING id, batch_id
     )
     SELECT array_agg(kept.id), array_agg(DISTINCT kept.batch_id) INTO ended_ids, batch_ids FROM kept;
@@ -123,15 +124,19 @@ BEGIN
 END
 $$;
 
--- A job and the open jobs that wait for it, through dependencies and through batches that they have added.
-CREATE FUNCTION :"schema".jobs_waiting_for(of_job uuid) RETURNS TABLE (id uuid, batch_id uuid) LANGUAGE plpgsql STABLE AS $$
+-- A job and the open jobs that wait for it, through dependencies, serial keys and batches that they have added.
+CREATE FUNCTION :"schema".jobs_waiting_for(of_job uuid)
+    RETURNS TABLE (id uuid, batch_id uuid, serial_key text, serial_turn boolean) LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN QUERY WITH RECURSIVE waiting(id, batch_id) AS (
-        SELECT o.id, o.batch_id FROM :"schema".open_jobs AS o WHERE o.id = of_job
+    RETURN QUERY WITH RECURSIVE waiting AS (
+        SELECT o.id, o.batch_id, o.serial_key, o.serial_turn FROM :"schema".open_jobs AS o WHERE o.id = of_job
         UNION
-        SELECT o.id, o.batch_id FROM waiting CROSS JOIN LATERAL (
+        SELECT o.id, o.batch_id, o.serial_key, o.serial_turn FROM waiting CROSS JOIN LATERAL (
             SELECT d.job_id FROM :"schema".dependencies AS d
             WHERE d.awaited_id = waiting.id AND d.state IS NULL AND d.type <> 'spawn'
+            UNION ALL
+            SELECT n.id FROM :"schema".open_jobs AS n
+            WHERE waiting.serial_turn AND n.serial_key = waiting.serial_key AND n.serial_turn IS NULL
             UNION ALL
             SELECT :"schema".waiting_creator(waiting.batch_id)
         ) AS behind JOIN :"schema".open_jobs AS o ON o.id BETWEEN behind.job_id AND behind.job_id)
@@ -139,16 +144,44 @@ BEGIN
 END
 $$;
 
+-- Takes a job that has not started out of its batch, and leaves a placeholder in its position.
+CREATE FUNCTION :"schema".leave_batch(of_job uuid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    job    :"schema".open_jobs;
+    new_id uuid := left(replace(of_job::text, '-', ''), 16) || :"schema".uuid_v7_tail();
+BEGIN
+    SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = of_job AND o.batch_id IS NOT NULL FOR NO KEY UPDATE;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    UPDATE :"schema".open_jobs AS o SET batch_id = NULL WHERE o.id = of_job;
+    PERFORM :"schema".add_placeholder(
+        new_id, jsonb_populate_record(NULL:::"schema".new_job, to_jsonb(job) || jsonb_build_object('needs', job.payload_notes)),
+        job.payload, of_job, job.created_at);
+END
+$$;
+
 -- A job has begun to wait. Fails the placeholders that wait for the creator of their own batch, while it waits for them.
+-- A job that its serial key keeps waiting in that way gets a placeholder first, and runs later outside the batch.
 CREATE FUNCTION :"schema".break_batch_cycles(of_job uuid) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    batch uuid;
+    batch   uuid;
+    creator uuid;
 BEGIN
     FOR batch IN SELECT DISTINCT w.batch_id FROM :"schema".jobs_waiting_for(of_job) AS w WHERE w.batch_id IS NOT NULL ORDER BY 1
     LOOP
+        creator := :"schema".waiting_creator(batch);
+        CONTINUE WHEN creator IS NULL;
+        PERFORM :"schema".leave_batch(behind.id) FROM (
+            WITH waiting AS (SELECT * FROM :"schema".jobs_waiting_for(creator))
+            SELECT w.id FROM waiting AS w
+            WHERE w.batch_id = batch AND w.serial_turn IS NULL
+              AND w.serial_key IN (SELECT ahead.serial_key FROM waiting AS ahead WHERE ahead.serial_turn)
+            ORDER BY w.id
+        ) AS behind;
         PERFORM :"schema".fail_placeholders(
-            ARRAY(SELECT w.id FROM :"schema".jobs_waiting_for(:"schema".waiting_creator(batch)) AS w WHERE w.batch_id = batch),
-            'that job waits for the batch');
+            ARRAY(SELECT w.id FROM :"schema".jobs_waiting_for(creator) AS w WHERE w.batch_id = batch),
+            'that job waits for the batch, or for a job that does');
     END LOOP;
 END
 $$;
@@ -179,5 +212,5 @@ BEGIN
 END
 $$;
 CREATE TRIGGER awaited_job_suspended AFTER UPDATE OF released_as, awaited ON :"schema".open_jobs
-    FOR EACH ROW WHEN (NEW.awaited AND NEW.released_as = 'suspended' AND NEW.state = 'queued')
+    FOR EACH ROW WHEN ((NEW.awaited OR NEW.serial_turn) AND NEW.released_as = 'suspended' AND NEW.state = 'queued')
     EXECUTE FUNCTION :"schema".awaited_job_suspended();

@@ -16,6 +16,7 @@ shop, shop_template = django_project.shop, django_project.shop_template
 
 NOT_DUMPED = (
     "deleted_jobs",
+    "key_outcomes",
     "celery_unreported",
     "celery_messages",
     "celery_subscriptions",

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Any
+from uuid import UUID
 
 from msgspec import structs
 
@@ -16,6 +17,7 @@ from rota.model.ids import BatchId, JobId
 from rota.queue.job import ENDED, BatchStatus, Finish, JobRow, NewJob, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
+from rota.queue.memory.placeholders import placeholder_in_place_of
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.placeholders import REPEATS, WAITS_FOR_BATCH, repeats_max
@@ -147,12 +149,31 @@ class MemoryBatches:
 
     def break_cycles(self, job_id: JobId, at: datetime) -> None:
         """A job has begun to wait. Fails the placeholders that wait for the creator of their batch, and it for them."""
-        if not self._dependencies.placeholders:
+        if not self._creators:
             return
         for batch_id in sorted({row.batch_id for row in self._waiting_for(job_id) if row.batch_id}):
-            for row in self._waiting_for(self._waiting_creator(batch_id)):
+            creator = self._waiting_creator(batch_id)
+            for row in self._behind_serial_keys(self._waiting_for(creator)):
+                if row.batch_id == batch_id:
+                    self._leave_batch(row)
+            for row in self._waiting_for(creator):
                 if row.batch_id == batch_id and row.id in self._dependencies.placeholders:
                     self._fail_placeholder(row.id, WAITS_FOR_BATCH, at)
+
+    def _behind_serial_keys(self, rows: list[JobRow]) -> list[JobRow]:
+        """Returns those of these jobs that wait for the serial key of another one of them."""
+        followers = {job_id for row in rows for job_id in self._serial_followers(row.id)}
+        return [row for row in rows if row.id in followers]
+
+    def _serial_followers(self, job_id: JobId) -> list[JobId]:
+        return self._rows.serial_followers(job_id) if self._rows.serial_turns.get(job_id) else []
+
+    def _leave_batch(self, row: JobRow) -> None:
+        """Takes a job that has not started out of its batch, and leaves a placeholder in its position."""
+        new_id = JobId(UUID(int=row.id.int ^ 1))
+        self._rows.write(row, batch_id=None)
+        self._rows.open[new_id] = placeholder_in_place_of(row, new_id)
+        self._dependencies.hold_placeholder(new_id, row.id, row.created_at)
 
     def _waiting_creator(self, batch_id: BatchId | None) -> JobId | None:
         """Returns the job that has added an open batch, if it has polled it, or waits for a signal or a message."""
@@ -170,7 +191,7 @@ class MemoryBatches:
         return None
 
     def _waiting_for(self, job_id: JobId | None) -> list[JobRow]:
-        """Returns a job and the open jobs that wait for it, through dependencies and batches that they have added."""
+        """Returns a job and the open jobs that wait for it, through dependencies, serial keys and their batches."""
         found: dict[JobId, JobRow] = {}
         unseen = [job_id]
         while unseen:
@@ -178,6 +199,7 @@ class MemoryBatches:
             if next_id in self._rows.open and next_id not in found:
                 row = found[next_id] = self._rows.open[next_id]
                 unseen += [other for other in self._dependencies.dependents(row.id) if self._waits_for(other, row.id)]
+                unseen += self._serial_followers(row.id)
                 unseen.append(self._waiting_creator(row.batch_id))
         return list(found.values())
 

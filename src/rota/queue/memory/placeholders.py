@@ -1,13 +1,20 @@
 """Placeholders in memory: the jobs through which a batch waits for the holders of keys. See schema/batches.sql."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from typing import Any, Final
 
 from rota.model.ids import JobId
 from rota.queue.conditions import Conditions
 from rota.queue.job import JobRow, NewJob, State
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.steps import Dependency
+
+_CONDITIONS: Final = (
+    "dedupe_key", "dedupe_scope", "max_tries", "timeout_s", "expires_at", "key_stage",
+    "order_key", "limit_key", "key_concurrency", "key_rate_count", "key_rate_s",
+)  # fmt: skip
+"""The columns that concern a job's start or its runs, and which a placeholder lacks."""
 
 
 @dataclass(slots=True)
@@ -37,6 +44,12 @@ def placeholder_for(job: NewJob) -> NewJob:
         _baggage=job._baggage,
         _payload_notes=job._payload_notes,
     )
+
+
+def placeholder_in_place_of(row: JobRow, new_id: JobId) -> JobRow:
+    """Like `placeholder_for`, for a stored job that has not started."""
+    cleared: dict[str, Any] = dict.fromkeys(_CONDITIONS)
+    return replace(row, id=new_id, run_after=row.created_at, **cleared)
 
 
 def end_placeholder(
