@@ -27,7 +27,15 @@ ONLY_OPEN = {
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
     "redeliveries", "needs",
 }  # fmt: skip
-ONLY_ENDED = {"finished_at", "result", "result_notes", "runs_until", "ended_with_dependency", "deleted_newer_id"}
+ONLY_ENDED = {
+    "finished_at",
+    "result",
+    "result_notes",
+    "runs_until",
+    "ended_with_dependency",
+    "deleted_newer_id",
+    "root_cause_id",
+}
 SET_BY_RETRIES = {"state", "run_after", "tries"}
 
 
@@ -55,6 +63,7 @@ ENDINGS = {
     "cancel and release": Ending("release.sql", "cancelled", ("last_error", "tries")),
     "cancelled dependency": Ending("start_or_cancel_dependents", "cancelled", ("last_error", "run_after")),
     "cancelled duplicate": Ending("end_with_duplicates", "cancelled", ("last_error", "run_after", *FROM_DUPLICATE)),
+    "cancelled holder": Ending("end_placeholders", "cancelled", ("last_error", "run_after", "tenant")),
     "deadline": Ending("expire.sql", "expired", ("last_error", "run_after")),
     "success on a runner": Ending("end_jobs.sql", "done"),
 }
@@ -107,7 +116,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     if ending == "deadline":
         await store.database.fetch("UPDATE rota.open_jobs SET expires_at = now() WHERE id = $1", job_id)
         return
-    if ending in ("cancelled dependency", "cancelled duplicate"):
+    if ending in ("cancelled dependency", "cancelled duplicate", "cancelled holder"):
         await store.database.fetch(
             "UPDATE rota.open_jobs SET own_run_after = now(), run_after = $2 WHERE id = $1", job_id, NEVER
         )
@@ -163,14 +172,15 @@ async def _end(store: Store, lease: Lease, ending: str) -> None:  # noqa: PLR091
         case "cancel and release":
             await store.cancel([lease.job_id], force=True)
             await store.release([Release(lease)])
-        case "cancelled dependency" | "cancelled duplicate":
+        case "cancelled dependency" | "cancelled duplicate" | "cancelled holder":
             awaited = await store.enqueue(NewJob("awaited"))
             await store.database.fetch(
-                "INSERT INTO rota.dependencies (job_id, awaited_id, position, type, step, cancels) "
-                "VALUES ($1, $2, $3, $4, '', $5)",
+                "INSERT INTO rota.dependencies (job_id, awaited_id, position, type, step, cancels, batch_repeats) "
+                "VALUES ($1, $2, $3, $4, '', $5, $6)",
                 lease.job_id,
                 awaited.id,
                 *((1000, "after", True) if ending == "cancelled dependency" else (0, "duplicate", False)),
+                0 if ending == "cancelled holder" else None,
             )
             await store.cancel([awaited.id])
         case "success on a runner":
