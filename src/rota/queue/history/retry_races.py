@@ -48,7 +48,7 @@ class Races:
         return [step for step in rivals if self._has_call_between(won_at[step.after_turn], _turn(step))]
 
     def _last_outcome_during(self, step: Step) -> Step | None:
-        before = bisect_left(self._outcomes, step.turn or 0, key=_turn)
+        before = bisect_left(self._outcomes, step.turn or 0, key=lambda outcome: outcome.turn or 0)
         if before and _turn(self._outcomes[before - 1]) > (step.after_turn or 0):
             return self._outcomes[before - 1]
         return None
