@@ -98,9 +98,9 @@ async def test_a_signal_is_handed_over_unless_it_was_received(queue, abandoned, 
     lease = await started(queue, dedupe=KEY)
     await enqueue_and_send(queue, signal="early")
     await write(queue, Wait(lease, "early", 1, turn=1, after_turn=0))
+    await enqueue_and_send(queue, signal="late")
     if abandoned:
         await write(queue, Order(lease, "late", 2, StepType.WAIT, True, turn=2, after_turn=1))
-    await enqueue_and_send(queue, signal="late")
     if again:
         lease = await successor(queue, lease, Outcome.AGAIN)
     lease = await successor(queue, lease)

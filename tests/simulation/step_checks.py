@@ -25,7 +25,20 @@ import rota
 from rota.model.ids import JobId
 from rota.model.lease import Lease
 from rota.queue.job import ENDED, JobRow, NewJob, Outcome, State
-from rota.queue.steps import NEVER, Failed, Join, Rejected, Sleep, Spawn, Step, StepState, StepType, StepWrite, Wait
+from rota.queue.steps import (
+    NEVER,
+    Failed,
+    Join,
+    RaceWrite,
+    Rejected,
+    Sleep,
+    Spawn,
+    Step,
+    StepState,
+    StepType,
+    StepWrite,
+    Wait,
+)
 from tests.simulation.checks import Checks, InvariantViolation
 from tests.simulation.world import Rows, World
 
@@ -165,8 +178,8 @@ class StepChecks:
         """Checks the answer to a signal. `stored` is None if it was refused."""
         record = self._records[job_id][name]
         timed_out = record.step is not None and record.step.state is StepState.TIMED_OUT
-        if record.step is not None and record.signal is None and not record.step.abandoned:
-            timed_out |= (record.due_at or NEVER) < self._world.clock()
+        if record.step is not None and record.signal is None:
+            timed_out |= record.step.abandoned or (record.due_at or NEVER) < self._world.clock()
         expected = None if timed_out or self._rows[job_id].state in ENDED else record.signal is None
         if stored != expected:
             raise InvariantViolation(f"signals: the answer to {name} for {job_id} is {stored}, and not {expected}")
@@ -233,7 +246,7 @@ class StepChecks:
         for write, answer in zip(writes, answers, strict=True):
             if self.holds(write.lease, before) == (answer == Rejected()):
                 raise InvariantViolation(f"fencing: the answer to {write} is {answer}")
-            if isinstance(answer, Step):
+            if isinstance(answer, Step) and not isinstance(write, RaceWrite):
                 record = self._records[write.lease.job_id][write.name]
                 if isinstance(write, Spawn) and record.step is None:
                     children.add(answer.child_id)

@@ -91,6 +91,8 @@ class Step(Struct, frozen=True, gc=False):
         missed_turn: No failure from this turn on had reached the branch that made the call. Only a retry reads it.
         arrival: Orders the signals, messages and ends of jobs in a store in memory, whose clock may stand still.
         follows_failure: Whether `Begin` has stored it. Only a retry reads it.
+        closed_epoch: The run that has closed a wait. Only a store in memory fills it in.
+        is_being_signalled: The answer to a `Probe`.
     """
 
     name: str
@@ -117,6 +119,8 @@ class Step(Struct, frozen=True, gc=False):
     missed_turn: int | None = None
     arrival: int = 0
     follows_failure: bool = False
+    closed_epoch: int | None = None
+    is_being_signalled: bool = False
 
 
 def timer_of(join: str) -> str:
@@ -260,6 +264,23 @@ class Order(_Write, frozen=True, gc=False, tag=True):
     abandoned: bool = False
 
 
+class SetRivals(_Write, frozen=True, gc=False, tag=True):
+    """Stores the steps whose end cancels a wait. It refuses its signal as soon as one of them has had its event."""
+
+    rivals: tuple[str, ...]
+
+
+class Close(_Write, frozen=True, gc=False, tag=True):
+    """Lets a wait that the handler has cancelled refuse its signal for the rest of this run."""
+
+
+class Probe(_Write, frozen=True, gc=False, tag=True):
+    """Checks whether an open transaction has sent one of these signals, and then reads a step. It changes nothing."""
+
+    called: StepType
+    signals: tuple[str, ...]
+
+
 class Interrupt(_Write, frozen=True, gc=False, tag=True):
     """Records that a call raises the cancellation of its job, unless its step has ended or its signal has arrived."""
 
@@ -273,7 +294,28 @@ class Restore(_Write, frozen=True, gc=False, tag=True):
     step: Step
 
 
-StepWrite = Begin | Restore | Succeeded | Failed | Sleep | Wait | Spawn | Join | Order | Receive | Discard | Interrupt
+RaceWrite = SetRivals | Close | Probe
+"""These store no step. For one that is not stored, they return a waiting step without a number."""
+StepWrite = (
+    Begin
+    | Restore
+    | Succeeded
+    | Failed
+    | Sleep
+    | Wait
+    | Spawn
+    | Join
+    | Order
+    | Receive
+    | Discard
+    | Interrupt
+    | RaceWrite
+)
+
+
+def unstored_step(write: RaceWrite) -> Step:
+    """Returns the answer to such a write if its step is not stored."""
+    return Step(write.name, write.called if isinstance(write, Probe) else StepType.WAIT, WAITING)
 
 
 class Rejected(Struct, frozen=True, gc=False):

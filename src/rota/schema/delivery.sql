@@ -136,32 +136,75 @@ BEGIN
 END
 $$;
 
--- Returns the type and the state of a step, or nulls. A wait has timed out once its timeout has passed, even if no
--- worker has stored that yet. It avoids a predicate lock like has_message.
-CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, clock timestamptz, OUT type text, OUT state text)
+-- Returns a step, or nulls. It avoids a predicate lock like has_message. With `is_current`, it raises a serialization
+-- failure if the step has changed since the transaction's snapshot.
+CREATE FUNCTION :"schema".read_step(of_job uuid, of_name text, is_current boolean) RETURNS :"schema".steps
 LANGUAGE plpgsql AS $$
 DECLARE
-    is_read    boolean := false;
-    is_overdue boolean;
+    step :"schema".steps;
 BEGIN
-    IF :"schema".is_serializable() THEN
+    IF :"schema".is_serializable() OR is_current AND current_setting('transaction_isolation') = 'repeatable read' THEN
         BEGIN
             INSERT INTO :"schema".steps AS s (job_id, name, type, state) VALUES (of_job, of_name, '', '')
             ON CONFLICT (job_id, name) DO UPDATE SET tries = s.tries
-            RETURNING nullif(s.type, ''), nullif(s.state, ''), s.due_at < clock AND NOT s.abandoned
-            INTO type, state, is_overdue;
+            RETURNING s.* INTO step;
             RAISE EXCEPTION 'undo';
         EXCEPTION
-            WHEN raise_exception THEN is_read := true;
-            WHEN serialization_failure THEN NULL;
+            WHEN raise_exception THEN RETURN CASE WHEN step.type <> '' THEN step END;
+            WHEN serialization_failure THEN
+                IF is_current THEN
+                    RAISE;
+                END IF;
         END;
     END IF;
-    IF NOT is_read THEN
-        SELECT s.type, s.state, s.due_at < clock AND NOT s.abandoned INTO type, state, is_overdue
-        FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name;
+    SELECT s.* INTO step FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name;
+    RETURN step;
+END
+$$;
+
+-- Whether a wait has been cancelled, or will be as soon as a worker runs its job, because a rival has had its event.
+CREATE FUNCTION :"schema".has_lost_race(wait :"schema".steps, clock timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    job   record;
+    rival :"schema".steps;
+BEGIN
+    IF wait.abandoned OR wait.rivals IS NULL AND wait.closed_epoch IS NULL THEN
+        RETURN wait.abandoned;
     END IF;
-    IF type = 'wait' AND state = 'waiting' AND is_overdue THEN
-        state := 'timed_out';
+    SELECT j.lease_epoch AS epoch, j.state = 'leased' AS is_running INTO job FROM :"schema".jobs AS j WHERE j.id = wait.job_id;
+    IF job.is_running AND job.epoch = wait.closed_epoch THEN
+        RETURN true;
+    END IF;
+    FOR rival IN SELECT r.* FROM unnest(wait.rivals) AS name CROSS JOIN :"schema".read_step(wait.job_id, name, true) AS r LOOP
+        CONTINUE WHEN rival.type IS NULL OR rival.abandoned;
+        -- An asyncio timeout starts again after a failed try, and new code may not have it.
+        CONTINUE WHEN :"schema".is_timeout_sleep(rival.name) AND (
+            CASE WHEN rival.state = 'waiting' THEN job.is_running OR rival.suspended_epoch = job.epoch
+                 ELSE job.is_running AND rival.epoch = job.epoch END) IS NOT TRUE;
+        IF rival.state <> 'waiting'
+           OR rival.type IN ('sleep', 'wait', 'receive') AND rival.due_at < clock
+           OR rival.type = 'receive' AND rival.due_at IS DISTINCT FROM rival.timeout_at
+           OR rival.type = 'join' AND NOT :"schema".has_open_dependency(wait.job_id, rival.name) THEN
+            RETURN true;
+        END IF;
+    END LOOP;
+    RETURN false;
+END
+$$;
+
+-- Returns the type and the state of a step, or nulls. A wait has timed out once its timeout has passed, or has `lost` its
+-- race, even if no worker has stored that yet.
+CREATE FUNCTION :"schema".peek_step(of_job uuid, of_name text, clock timestamptz, OUT type text, OUT state text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    step :"schema".steps := :"schema".read_step(of_job, of_name, false);
+BEGIN
+    type := step.type;
+    state := step.state;
+    IF type = 'wait' AND state = 'waiting' THEN
+        state := CASE WHEN :"schema".has_lost_race(step, clock) THEN 'lost'
+                      WHEN step.due_at < clock THEN 'timed_out'
+                      ELSE state END;
     END IF;
 END
 $$;
@@ -180,13 +223,13 @@ END
 $$;
 
 -- Stores a signal and wakes its job. Returns false if the job's step of that name cannot take it.
-CREATE FUNCTION :"schema".put_signal(of_job uuid, of_name text, value text, notes text, clock timestamptz) RETURNS boolean
-LANGUAGE plpgsql AS $$
+CREATE FUNCTION :"schema".put_signal(of_job uuid, of_name text, value text, notes text, sent timestamptz, clock timestamptz)
+RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
     suspended bigint;
 BEGIN
     INSERT INTO :"schema".steps AS s (job_id, name, type, state, result, result_notes, ended_at)
-    VALUES (of_job, of_name, 'wait', 'done', value, notes, clock)
+    VALUES (of_job, of_name, 'wait', 'done', value, notes, sent)
     ON CONFLICT (job_id, name) DO UPDATE
     SET state = 'done', result = excluded.result, result_notes = excluded.result_notes, ended_at = excluded.ended_at
     WHERE s.type = 'wait' AND s.state = 'waiting'
@@ -297,7 +340,7 @@ BEGIN
         WHERE s.job_id = of_job
           AND s.name = ANY (ARRAY(SELECT unnest(e.signals) FROM :"schema".standby_enqueues AS e WHERE e.job_id = of_job))
     LOOP
-        IF :"schema".put_signal(successor, signal.name, signal.result, signal.result_notes, clock) THEN
+        IF :"schema".put_signal(successor, signal.name, signal.result, signal.result_notes, clock, clock) THEN
             moved := moved || signal.name;
         END IF;
     END LOOP;

@@ -201,6 +201,7 @@ DECLARE
     last    bigint;
     numbers bigint[];
     clock   timestamptz;
+    stamp   timestamptz;
 BEGIN
     IF NOT EXISTS (SELECT FROM :"schema".pending_messages AS p WHERE p.ctid = NEW.ctid) THEN
         RETURN NULL;
@@ -227,10 +228,16 @@ BEGIN
         last := :"schema".reserve_numbers(job.id, cardinality(sent.places));
         -- Not the start of the transaction: see deliver_signal.
         clock := coalesce(NEW.at, clock_timestamp());
+        stamp := clock;
+        IF current_setting('rota.has_signalled_in_' || :'schema', true) = 'on' THEN
+            -- A signal counts from when it was sent, and must not overtake the messages that its transaction sent before.
+            SELECT least(clock, min(p.sent_at) - interval '1 microsecond') INTO stamp
+            FROM :"schema".pending_signals AS p WHERE p.job_id = job.id;
+        END IF;
         -- A handover may have brought a message with the same key.
         WITH stored AS (
             INSERT INTO :"schema".messages AS m (job_id, number, sent_at, name, key, value, notes)
-            SELECT p.job_id, last + row_number() OVER (ORDER BY p.number), clock, p.name, p.key, p.value, p.notes
+            SELECT p.job_id, last + row_number() OVER (ORDER BY p.number), stamp, p.name, p.key, p.value, p.notes
             FROM :"schema".pending_messages AS p WHERE p.ctid = ANY (sent.places)
             ON CONFLICT (job_id, name, key) WHERE key IS NOT NULL DO NOTHING RETURNING m.number
         )

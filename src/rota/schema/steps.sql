@@ -49,14 +49,14 @@ CREATE TABLE :"schema".step_generations (
 
 -- The signals of transactions that are still open. Each moves to `steps` when its transaction commits, so no row here
 -- is ever visible to another transaction. Until then, the sender locks nothing that a worker needs.
--- The primary key is the lock that decides between two signals of one name, and between a signal and a timeout.
+-- The primary key is the lock that decides between two signals of one name, and between a signal and a timeout or a rival.
 CREATE UNLOGGED TABLE :"schema".pending_signals (
     job_id              uuid        NOT NULL,
     name                text        COLLATE "C" NOT NULL,
     value               text,
     at                  timestamptz,  -- replaces the clock in tests
     notes               text,
-    sent_at             timestamptz,
+    sent_at             timestamptz,  -- when it was accepted, which decides its races
     CONSTRAINT pending_signals_pkey PRIMARY KEY (job_id, name)
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000, vacuum_truncate = false);
 
@@ -94,6 +94,48 @@ EXCEPTION WHEN lock_not_available OR query_canceled THEN
 END
 $function$;
 
+-- Whether another transaction has locked one of these signals. It keeps no lock.
+CREATE FUNCTION :"schema".is_being_signalled(of_job uuid, names text[]) RETURNS boolean
+    LANGUAGE plpgsql VOLATILE SET lock_timeout = '1ms' AS $$
+BEGIN
+    IF cardinality(names) = 0 THEN
+        RETURN false;
+    END IF;
+    BEGIN
+        PERFORM :"schema".lock_signal(of_job, name) FROM unnest(names) AS name;
+        RAISE EXCEPTION 'undo';
+    EXCEPTION
+        WHEN raise_exception THEN RETURN false;
+        WHEN lock_not_available OR query_canceled THEN RETURN true;  -- See try_lock_signal.
+    END;
+END
+$$;
+
+-- Locks a signal and those that race it, so that only one of them is accepted. Returns those that this transaction has sent.
+CREATE FUNCTION :"schema".lock_racing_signals(of_job uuid, of_name text) RETURNS text[] LANGUAGE plpgsql AS $$
+DECLARE
+    rivals text[] := (:"schema".read_step(of_job, of_name, false)).rivals;
+    sent   text[] := '{}';
+    signal text;
+BEGIN
+    FOR signal IN
+        SELECT name FROM unnest(rivals || of_name) AS name
+        WHERE CASE WHEN name = of_name THEN true ELSE (:"schema".read_step(of_job, name, false)).type = 'wait' END
+        ORDER BY name COLLATE "C"
+    LOOP
+        IF NOT :"schema".lock_signal(of_job, signal) THEN
+            sent := sent || signal;
+        END IF;
+    END LOOP;
+    RETURN sent;
+END
+$$;
+
+-- Whether a sleep of this name stands for an asyncio timeout. See TIMEOUT_NAME in rota.queue.steps.
+CREATE FUNCTION :"schema".is_timeout_sleep(name text) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+    SELECT name ~ ' [(]asyncio timeout( [0-9]+)?[)]$'
+$$;
+
 -- Refuses a signal that cannot be received, and skips a duplicate.
 CREATE FUNCTION :"schema".check_signal()
 RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
@@ -102,6 +144,7 @@ DECLARE
     job     record;
     problem text;
     invalid text := :"schema".value_problem(NEW.value);
+    sent    text[];
 BEGIN
     IF NEW.name IS NULL OR length(NEW.name) NOT BETWEEN 1 AND 200 THEN
         problem := 'its name must have 1 to 200 characters';
@@ -109,12 +152,15 @@ BEGIN
         problem := invalid;
     ELSIF NEW.job_id IS NULL THEN
         problem := 'the id of the job is null';
-    ELSIF NOT :"schema".lock_signal(NEW.job_id, NEW.name) THEN
-        RETURN NULL;
     ELSE
+        sent := :"schema".lock_racing_signals(NEW.job_id, NEW.name);
+        IF NEW.name = ANY (sent) THEN
+            RETURN NULL;
+        END IF;
+        NEW.sent_at := coalesce(NEW.at, clock_timestamp());
         SELECT j.state, j.place, s.type AS step_type, s.state AS step_state INTO job
         FROM :"schema".jobs AS j
-        CROSS JOIN :"schema".peek_step(NEW.job_id, NEW.name, coalesce(NEW.at, clock_timestamp())) AS s
+        CROSS JOIN :"schema".peek_step(NEW.job_id, NEW.name, NEW.sent_at) AS s
         WHERE j.id = NEW.job_id;
         IF NOT FOUND THEN
             RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE = format(
@@ -125,6 +171,8 @@ BEGIN
             WHEN job.place <> 'worker' THEN 'the job is a runner''s session, which has no steps'
             WHEN job.step_type <> 'wait' THEN format('the job''s step of that name is a %s, not a wait', job.step_type)
             WHEN job.step_state = 'timed_out' THEN 'the wait for it has timed out'
+            WHEN job.step_state = 'lost' OR job.step_state = 'waiting' AND sent <> '{}'
+                THEN 'the wait for it has lost a race, or the task has cancelled it'
             WHEN job.step_state = 'cancelled' THEN 'the job was cancelled while it waited for it'
         END;
         IF problem IS NULL AND job.step_type IS NULL AND :"schema".counts_unread(NEW.job_id, octet_length(NEW.value)) THEN
@@ -136,6 +184,7 @@ BEGIN
                   SELECT octet_length(p.value) FROM :"schema".pending_signals AS p WHERE p.job_id = NEW.job_id) AS unread;
         END IF;
         IF problem IS NULL THEN
+            PERFORM set_config('rota.has_signalled_in_' || :'schema', 'on', true);  -- for deliver_messages
             RETURN CASE WHEN job.step_state IS DISTINCT FROM 'done' THEN NEW END;
         END IF;
     END IF;
@@ -151,15 +200,16 @@ CREATE TRIGGER check_signal BEFORE INSERT ON :"schema".pending_signals
 CREATE FUNCTION :"schema".deliver_signal() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 DECLARE
-    job :"schema".jobs;
+    job   :"schema".jobs;
+    -- Not the start of the transaction: a job that is due since long ago would be behind the workers' claim cursors.
+    clock timestamptz := coalesce(NEW.at, clock_timestamp());
 BEGIN
     DELETE FROM :"schema".pending_signals AS p WHERE p.ctid = NEW.ctid;
     SELECT j.* INTO job FROM :"schema".jobs AS j WHERE j.id = NEW.job_id;
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    -- Not the start of the transaction: a job that is due since long ago would be behind the workers' claim cursors.
-    IF :"schema".put_signal(job.id, NEW.name, NEW.value, NEW.notes, coalesce(NEW.at, clock_timestamp())) THEN
+    IF :"schema".put_signal(job.id, NEW.name, NEW.value, NEW.notes, coalesce(NEW.sent_at, clock), clock) THEN
         PERFORM :"schema".keep_enqueue(job, '{}', ARRAY[NEW.name], NEW.at);
     END IF;
     RETURN NULL;
@@ -239,6 +289,23 @@ BEGIN
 END
 $function$;
 
+-- Stores the rivals of a wait, a JSON array, or closes it for the rest of this run. Returns the step in any case, or
+-- nulls. The caller has locked the job. For the timeout, see write_wait.
+CREATE FUNCTION :"schema".write_race(of_job uuid, of_epoch bigint, of_name text, of_rivals json, closes boolean)
+RETURNS :"schema".steps LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off AS $$
+DECLARE
+    step :"schema".steps;
+BEGIN
+    UPDATE :"schema".steps AS s
+    SET rivals = CASE WHEN closes THEN s.rivals ELSE ARRAY(SELECT json_array_elements_text(of_rivals)) END,
+        closed_epoch = CASE WHEN closes THEN of_epoch ELSE s.closed_epoch END
+    WHERE s.job_id = of_job AND s.name = of_name AND s.type = 'wait' AND s.number IS NOT NULL
+      AND (closes OR of_rivals IS NOT NULL);
+    SELECT s.* INTO step FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name AND s.number IS NOT NULL;
+    RETURN step;
+END
+$$;
+
 -- Like write_join. Its first write also stores whether the join raises.
 CREATE FUNCTION :"schema".write_checked_join(
     of_job uuid, of_epoch bigint, of_name text, of_number integer, jobs uuid[], of_raises boolean, clock timestamptz
@@ -258,6 +325,8 @@ $$;
 -- Records that a run is suspended at the steps `names`, a JSON array, and returns the time at which the first of them
 -- can continue. The caller has locked the job, and queues it with that time.
 -- It waits for no lock. A locked step is about to change, so the job is due at once and reads it again.
+-- While an open transaction has a signal for one of the waits, no other event can take its turn. The commit wakes the
+-- job, and it checks for a rollback every second.
 CREATE FUNCTION :"schema".suspend_at(of_job uuid, of_epoch bigint, of_kind text, names jsonb, clock timestamptz)
     RETURNS timestamptz
     LANGUAGE plpgsql VOLATILE AS $function$
@@ -265,17 +334,25 @@ DECLARE
     earliest timestamptz := :never;
     due      timestamptz;
     of_name  text;
+    is_wait  boolean;
+    waits    text[] := '{}';
 BEGIN
     FOR of_name IN SELECT jsonb_array_elements_text(names) LOOP
-        SELECT s.due_at INTO due FROM :"schema".steps AS s
+        SELECT CASE WHEN s.closed_epoch = of_epoch THEN clock ELSE s.due_at END, s.type = 'wait' INTO due, is_wait
+        FROM :"schema".steps AS s
         WHERE s.job_id = of_job AND s.name = of_name AND s.state = 'waiting' FOR NO KEY UPDATE SKIP LOCKED;
         IF FOUND THEN
             UPDATE :"schema".steps AS s SET suspended_epoch = of_epoch WHERE s.job_id = of_job AND s.name = of_name;
         END IF;
         earliest := least(earliest, CASE WHEN FOUND THEN due ELSE clock END);
+        IF is_wait THEN
+            waits := waits || of_name;
+        END IF;
     END LOOP;
     IF earliest > clock THEN
         RETURN earliest;
+    ELSIF :"schema".is_being_signalled(of_job, waits) THEN
+        RETURN clock + interval '1 second';
     END IF;
     PERFORM :"schema".wake(ARRAY[of_kind], clock);
     RETURN clock;
@@ -400,7 +477,7 @@ BEGIN
     NEW.names := ARRAY(SELECT s.name FROM :"schema".steps AS s
                        WHERE s.job_id = NEW.job_id AND s.type = 'sleep' AND s.state = 'waiting' AND NOT s.abandoned
                          AND s.due_at > coalesce(NEW.at, clock_timestamp())
-                         AND coalesce(s.name = ANY (NEW.names), s.name !~ ' [(]asyncio timeout( [0-9]+)?[)]$'));
+                         AND coalesce(s.name = ANY (NEW.names), NOT :"schema".is_timeout_sleep(s.name)));
     RETURN CASE WHEN job_state IN ('queued', 'leased') AND cardinality(NEW.names) > 0 THEN NEW END;
 END
 $$;

@@ -48,5 +48,17 @@ def event_of(step: Step) -> Event | None:
 
 def may_precede(waiting: Step, event: Event) -> bool:
     """Returns whether a step that was read as waiting may since have had an earlier event than this one."""
+    if waiting.type is StepType.WAIT:
+        return True  # Its signal may have been sent in a transaction that was still open.
     earliest = waiting.due_at if waiting.type is StepType.SLEEP else waiting.started_at
     return waiting.type in EVENT_TYPES and (earliest or _LONG_AGO) <= event.at
+
+
+def is_in_time(signal: Step, winner: Step | None) -> bool:
+    """Returns whether the signal of a wait beats the step, if any, whose end has cancelled the wait."""
+    sent, ended = event_of(signal), None if winner is None else event_of(winner)
+    if sent is None or winner is None or ended is None:
+        return sent is not None
+    if ended.is_deadline and sent.at > (signal.started_at or sent.at):
+        return True  # The store has accepted it for this wait, because it did not know of that deadline.
+    return sent < ended if has_event(winner) else sent.at <= ended.at

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+import rota
 from rota.queue.io.steps import SqlSteps
 from rota.queue.steps import NEVER
 from tests.integration.steps import races_program as program
@@ -25,13 +26,14 @@ __all__ = ["bench"]  # a fixture
         (program.blocking, "process"),
     ],
 )
-async def test_a_late_signal_does_not_change_the_winner(bench, handler, isolation):
+async def test_a_late_signal_is_refused(bench, handler, isolation):
     bench.app.job("flow", isolation=isolation, max_tries=1)(handler)
     async with working(bench.app):
         job = await bench.app.enqueue("flow", tenant="acme")
         await until(lambda: bench.value("SELECT count(*) FROM rota.steps WHERE name = 'approval'"), what="it waits")
         await bench.reaches(job.id, lambda row: row.run_after == NEVER)
-        await bench.app.signal(job, "paid")
+        with pytest.raises(rota.SignalRefused, match="lost a race"):
+            await bench.app.signal(job, "paid")
         await bench.app.signal(job, "approval")
         assert await bench.app.result(job, timeout_s=WAIT_S) == ["late", "TimeoutError"]
     assert "paid" in [step.name for step in await bench.app.steps(job) if step.abandoned]

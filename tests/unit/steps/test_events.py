@@ -54,9 +54,16 @@ def test_a_value_that_arrives_at_its_deadline_is_in_time():
 
 @pytest.mark.parametrize(
     ("type", "event_s", "expected"),
-    [("sleep", 2, True), ("sleep", 1.5, False), ("wait", 1, True), ("wait", 0.5, False), ("step", 9, False)],
+    [
+        ("sleep", 2, True),
+        ("sleep", 1.5, False),
+        ("join", 1, True),
+        ("join", 0.5, False),
+        ("wait", 0.5, True),
+        ("step", 9, False),
+    ],
 )
-def test_a_sleep_cannot_end_before_it_is_due_nor_a_wait_before_it_began(type, event_s, expected):
+def test_a_sleep_cannot_end_before_it_is_due_nor_a_join_before_it_began(type, event_s, expected):
     assert may_precede(step("a", type, "waiting", **TIMES), Event(at(event_s))) is expected
 
 

@@ -23,15 +23,19 @@ from rota.queue.steps import (
     NEVER,
     ROLLED_BACK,
     Begin,
+    Close,
     Dependency,
     Discard,
     Failed,
     Interrupt,
     Join,
     Order,
+    Probe,
+    RaceWrite,
     Receive,
     Rejected,
     Restore,
+    SetRivals,
     Sleep,
     Spawn,
     Step,
@@ -42,6 +46,7 @@ from rota.queue.steps import (
     Succeeded,
     Uncommitted,
     Wait,
+    unstored_step,
 )
 
 WAIT_S_MAX: Final = 5000 * 365 * 86400.0
@@ -154,6 +159,7 @@ class SqlSteps:
             (Order, self._order),
             (Interrupt, self._interrupt),
             (Discard, self._discard),
+            (RaceWrite, self._race),
             # Last, because an abandonment may return an earlier message.
             (Receive, self._receive),
         )
@@ -275,6 +281,25 @@ class SqlSteps:
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
+    async def _race(self, writes: Sequence[RaceWrite], now: datetime | None) -> list[Step | Rejected]:
+        rows = await self._sql.fetch(
+            "write_races.sql",
+            ids=[write.lease.job_id for write in writes],
+            epochs=[write.lease.epoch for write in writes],
+            names=[write.name for write in writes],
+            rivals=[_json(write.rivals) if isinstance(write, SetRivals) else None for write in writes],
+            closes=[isinstance(write, Close) for write in writes],
+            signals=[_json(write.signals) if isinstance(write, Probe) else None for write in writes],
+            holder=self._holder,
+            now=now,
+        )
+        stored: list[Step | Rejected] = [LEASE_LOST] * len(writes)
+        for *row, is_being_signalled in rows:
+            index = row[0] - 1
+            step = unstored_step(writes[index]) if row[1] is None else step_from_row(row)
+            stored[index] = msgspec.structs.replace(step, is_being_signalled=is_being_signalled)
+        return stored
+
     async def watch(self, waits: Mapping[Lease, Sequence[str]], *, cancellations: bool) -> list[JobId]:
         """Asks for notifications about these steps of running jobs. Returns the jobs that may continue already."""
         steps = [(lease.job_id, lease.epoch, name) for lease, names in waits.items() for name in names]
@@ -345,7 +370,7 @@ class SqlSteps:
 
         Raises:
             JobNotFound: There is no such job.
-            SignalRefused: The job has ended, the wait has timed out, or a step of another type has that name.
+            SignalRefused: The job has ended, the wait has timed out or lost a race, or another step has that name.
         """
         (row,) = await self._sql.fetch("signal.sql", str(job_id), name, *with_its_notes(value), now)
         return signal_from_row(row, job_id, name)
@@ -394,6 +419,10 @@ async def _write_or_reject(writer: _Writer, writes: Sequence[StepWrite], now: da
 def _in_order(rows: Mapping[int, Sequence[Any]], count: int) -> list[Step | Rejected]:
     """Converts the rows of `count` writes, by index. A write without a row has lost its lease."""
     return [step_from_row(rows[index]) if index in rows else LEASE_LOST for index in range(count)]
+
+
+def _json(names: Sequence[str]) -> str:
+    return msgspec.json.encode(names).decode()
 
 
 def _bounded(wait_s: float | None) -> float | None:

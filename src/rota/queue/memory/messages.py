@@ -77,6 +77,10 @@ class Mailbox:
         """Returns the name of the messages that a receive takes."""
         return self._receivers[step].topic
 
+    def has_message_for(self, step: str) -> bool:
+        """Returns whether a receive has an unread message."""
+        return any(message.name == self.topic_of(step) for message in self.unread)
+
     def add(
         self, name: str, value: str, key: str | None, steps: dict[str, Step], at: datetime, *, arrival: int
     ) -> list[str]:

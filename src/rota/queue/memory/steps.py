@@ -30,15 +30,18 @@ from rota.queue.steps import (
     ROLLED_BACK,
     TIMEOUT_NAME,
     Begin,
+    Close,
     Dependency,
     Discard,
     Failed,
     Interrupt,
     Join,
     Order,
+    RaceWrite,
     Receive,
     Rejected,
     Restore,
+    SetRivals,
     Sleep,
     Spawn,
     Step,
@@ -49,6 +52,7 @@ from rota.queue.steps import (
     Succeeded,
     Uncommitted,
     Wait,
+    unstored_step,
 )
 
 _TYPES = {
@@ -146,6 +150,8 @@ class MemorySteps:
             return write.step
         if isinstance(write, Discard):
             return _as_read(self._discard(steps, write, at), at)
+        if isinstance(write, RaceWrite):
+            return _as_read(_write_race(steps, write), at)
 
         step_type = write.called if isinstance(write, Order | Interrupt) else _TYPES[type(write)]
         step = Step(write.name, step_type, StepState.WAITING, write.number)
@@ -317,13 +323,13 @@ class MemorySteps:
 
         Raises:
             JobNotFound: There is no such job.
-            SignalRefused: The job has ended, or the wait has timed out.
+            SignalRefused: The job has ended, or the wait has timed out or lost a race.
         """
         at = self._rows.time(now)
         row = self._row(job_id)
         steps = self._steps.get(job_id, {})
         step = steps.get(name) or Step(name, StepType.WAIT, StepState.WAITING)
-        refusal = _refusal(row, name, value) or _wait_refusal(step, at)
+        refusal = _refusal(row, name, value) or self._race_refusal(row, step, at) or _wait_refusal(step, at)
         if refusal is None and name not in steps:
             unreceived = [one.result or "" for one in steps.values() if one.number is None]
             refusal = unread_problem("unreceived signals", [value, *unreceived])
@@ -344,6 +350,35 @@ class MemorySteps:
         if name in self.waits_for(job_id):
             self._wake(job_id, at)
         return True
+
+    def _race_refusal(self, row: JobRow, wait: Step, at: datetime) -> str | None:
+        """Returns why a wait that has lost its race refuses its signal, like the SQL function `has_lost_race`."""
+        if wait.type is not StepType.WAIT or wait.state is not StepState.WAITING:
+            return None
+        steps = self._steps.get(row.id, {})
+        rivals = [steps[name] for name in wait.rivals or () if name in steps]
+        is_closed = row.state is State.LEASED and wait.closed_epoch == row.lease_epoch
+        if wait.abandoned or is_closed or any(self._has_won(row, rival, at) for rival in rivals):
+            return "the wait for it has lost a race, or the task has cancelled it"
+        return None
+
+    def _has_won(self, row: JobRow, rival: Step, at: datetime) -> bool:
+        if rival.abandoned or (TIMEOUT_NAME.search(rival.name) and not self._is_current(row, rival)):
+            return False
+        if rival.state is not StepState.WAITING:
+            return True
+        if rival.type is StepType.JOIN:
+            return self._continues_at(row.id, rival.name, at) <= at
+        if rival.type is StepType.RECEIVE and self.mailbox(row.id).has_message_for(rival.name):
+            return True
+        return rival.type is not StepType.STEP and rival.due_at is not None and rival.due_at < at
+
+    def _is_current(self, row: JobRow, timeout: Step) -> bool:
+        """An `asyncio` timeout starts again after a failed try, and new code may not have it."""
+        is_running = row.state is State.LEASED
+        if timeout.state is StepState.WAITING:
+            return is_running or timeout.name in self.waits_for(row.id)
+        return is_running and timeout.epoch == row.lease_epoch
 
     def send(
         self,
@@ -476,6 +511,8 @@ class MemorySteps:
         if step.type is StepType.JOIN:
             has_open_jobs = any(one.state is None for one in self.dependencies(job_id, name))
             return NEVER if has_open_jobs else at
+        if step.closed_epoch == self._rows.open[job_id].lease_epoch:
+            return at
         if step.due_at is None:
             return NEVER
         return max(at, step.due_at)
@@ -608,6 +645,19 @@ def _ordered(step: Step, write: StepWrite) -> Step:
     return structs.replace(step, turn=step.turn or write.turn, after_turn=after_turn)
 
 
+def _write_race(steps: dict[str, Step], write: RaceWrite) -> Step:
+    """Applies a write like the SQL function `write_race`. This store has no transactions that a probe could find."""
+    step = steps.get(write.name)
+    if step is None or step.number is None:
+        return unstored_step(write)
+    if isinstance(write, SetRivals):
+        step = structs.replace(step, rivals=list(write.rivals))
+    elif isinstance(write, Close):
+        step = structs.replace(step, closed_epoch=write.lease.epoch)
+    steps[write.name] = step
+    return step
+
+
 def _begun(step: Step, write: Begin, at: datetime) -> Step:
     if step.started_at is not None:
         return step
@@ -691,8 +741,7 @@ def _wait_refusal(step: Step, at: datetime) -> str | None:
         return f"the job's step of that name is a {step.type}, not a wait"
     if step.state is StepState.CANCELLED:
         return "the job was cancelled while it waited for it"
-    is_waiting = step.state is StepState.WAITING and not step.abandoned
-    is_overdue = is_waiting and step.due_at is not None and step.due_at < at
+    is_overdue = step.state is StepState.WAITING and step.due_at is not None and step.due_at < at
     if is_overdue or step.state is StepState.TIMED_OUT:
         return "the wait for it has timed out"
     return None

@@ -7,6 +7,7 @@ import time
 
 from rota.queue.steps import Step, StepType
 from rota.steps.events import Event
+from rota.steps.io.task_activity import Timer
 
 
 class Call:
@@ -20,6 +21,9 @@ class Call:
         stored: The step as an earlier run has left it.
         cancellation: Set once the handler has cancelled the call.
         is_abandoned: Whether that cancellation counts, because no earlier run has received the outcome.
+        is_closed: Whether it is a cancelled wait whose signal the store refuses. See `signal_races`.
+        timeouts: For a wait that has been parked, the `asyncio.timeout` blocks of its task.
+        timeout_sleeps: For a wait, the names of the sleeps for the timeouts that would cancel it.
         is_ready: Whether it is parked with an outcome, and waits only for its turn.
         is_next: Whether its turn has come.
         is_received: Whether the handler gets its outcome, or its cancellation, in turn.
@@ -41,6 +45,7 @@ class Call:
         "event",
         "interruption",
         "is_abandoned",
+        "is_closed",
         "is_compared",
         "is_next",
         "is_ready",
@@ -54,6 +59,8 @@ class Call:
         "stored",
         "task",
         "thread",
+        "timeout_sleeps",
+        "timeouts",
         "tries",
         "type",
         "waiting",
@@ -74,7 +81,9 @@ class Call:
         self.is_abandoned = self.is_ready = self.is_next = self.is_received = self.is_timeout = False
         self.event: Event | None = None
         self.waiting: Step | None = None
-        self.is_compared = False
+        self.is_compared = self.is_closed = False
+        self.timeouts: list[Timer] | None = None
+        self.timeout_sleeps: tuple[str, ...] = ()
         self.due_at = self.recheck_at = math.inf
         self.interruption: BaseException | None = None
         self._cancellations = 0 if self.task is None else self.task.cancelling()

@@ -30,7 +30,7 @@ class EventOrder:
         It releases the waiting calls that must query the store again to rule that out.
         """
         busy = (self._calls[name] for name in self._calls.keys() - self._parked.keys())
-        if any(call.type in EVENT_TYPES and call.cancellation is None for call in busy):
+        if any(call.type in EVENT_TYPES and not call.is_abandoned for call in busy):
             return None
         while (first := self._calls.get(self._heap[0][1])) is None or first.event is None:
             heapq.heappop(self._heap)

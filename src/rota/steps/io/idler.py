@@ -1,5 +1,6 @@
 """Reports to the host when a run is idle, and gets a slot before the run continues. See `rota.steps.idle`."""
 
+import asyncio
 import math
 import threading
 from collections.abc import Callable, Collection, Mapping
@@ -8,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from rota.queue.steps import StepType
+from rota.queue.steps import Probe, Step, StepState, StepType
 from rota.steps import idle
 from rota.steps.idle import Evict, Idle, Resume, Work
 from rota.steps.io.call import Call
@@ -52,6 +53,7 @@ class Idler:
     is_timing_out: bool = False
     _watch: Future[Evict | None] | None = None
     _slot: Future[Evict | None] | None = None
+    _probing: asyncio.Task[None] | None = None
 
     @property
     def is_watched(self) -> bool:
@@ -127,9 +129,41 @@ class Idler:
             if self._slot is None:
                 self._resumed(None, after_event=after_event)
             else:
+                if self.is_timing_out and not self.report.must_stay:
+                    self._slot = self._unless_signalled(self._slot)
                 self.timers.pause_until(self._slot)
                 self._slot.add_done_callback(partial(self._resumed, after_event=after_event))
         return self._slot
+
+    def _unless_signalled(self, slot: Future[Evict | None]) -> Future[Evict | None]:
+        """Turns the slot for a timeout into an eviction if a wait has a signal, even in an open transaction.
+
+        The suspension stores the timeout as a sleep, which takes its turn after that signal: see `signal_races`.
+        """
+        services = self.services
+        waits = [call for call in self.parked.values() if call.type is StepType.WAIT and call.waiting]
+        may_suspend = services.hold_s(at_join=True) < idle.HOLD_S
+        if not waits or not may_suspend:
+            return slot
+        reply: Future[Evict | None] = Future()
+        reply.set_running_or_notify_cancel()
+
+        async def probe() -> None:
+            eviction = None
+            try:
+                eviction = await services.reply(slot, blocking=False)
+                if eviction is None and any(await asyncio.gather(*map(self._has_signal, waits))):
+                    eviction = Evict(0.0)
+            finally:
+                reply.set_result(eviction)
+
+        self._probing = asyncio.create_task(probe())
+        return reply
+
+    async def _has_signal(self, wait: Call) -> bool:
+        probe = Probe(self.services.job.lease, wait.name, wait.number, wait.type, (wait.name,))
+        step = await self.services.write(probe, blocking=False)
+        return isinstance(step, Step) and (step.is_being_signalled or step.state is StepState.DONE)
 
     def _before_timeout(self, timer: Timer) -> None:
         with self.lock:

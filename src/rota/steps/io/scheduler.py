@@ -21,7 +21,7 @@ from rota.steps.io.call import Call
 from rota.steps.io.event_order import EventOrder
 from rota.steps.io.idler import POLL_S, Idler
 from rota.steps.io.services import StepServices
-from rota.steps.io.task_activity import Activity, Task, task_activity
+from rota.steps.io.task_activity import Activity, Task, Timer, task_activity
 from rota.steps.io.thread_activity import started_threads, thread_work
 from rota.steps.io.timeouts import SleepFor, Timeouts
 from rota.steps.replay import Replay, run_again
@@ -96,6 +96,8 @@ class Scheduler:
         self._ticks: dict[asyncio.AbstractEventLoop, asyncio.Handle] = {}
         self._recheck_at = math.inf
         self._threads_idle_since = math.inf
+        self._new_waits: list[Call] = []
+        """The parked waits whose timeouts have not been looked for."""
 
     def is_branch(self, call: Call) -> bool:
         """Returns whether a call was made in another task or thread than the handler's."""
@@ -146,6 +148,14 @@ class Scheduler:
         with self.lock:
             return self.is_alone(call) and not self.turns.is_early(call.name)
 
+    def precede_events(self, call: Call) -> None:
+        """Gives a cancelled call a turn before the pending events, so that none overtakes a race that waits for it."""
+        with self.lock:
+            turn = self.turns.take(call.name)
+            pending = [(self.turns.held(name) or turn, name) for name, other in self.parked.items() if other.event]
+            if pending and min(pending)[0] < turn:
+                self.turns.exchange(call.name, min(pending)[1])
+
     def deadline_in_s(self, callers: Container[Task], now: float) -> float:
         """Returns the time until an `asyncio` timeout or a branch of `ctx.first` cancels a wait for these tasks."""
         with self.lock:
@@ -170,6 +180,8 @@ class Scheduler:
                 self.parked[call.name], self._poll_at = call, 0.0
                 self._recheck_at = min(self._recheck_at, call.recheck_at)
                 if call.task is not None:
+                    if call.type is StepType.WAIT and call.timeouts is None:
+                        self._new_waits.append(call)
                     self._tick_soon(call.task.get_loop(), QUIET_ITERATIONS if self.is_alone(call) else 0)
                 elif self.is_alone(call):
                     self._decide(call.now())
@@ -246,7 +258,16 @@ class Scheduler:
             self._seen, self._threads_idle_since = (self._changes, now), math.inf
         return now - self._seen[1]
 
+    def _find_timeouts(self, now: float) -> None:
+        timers = [timer for timer in self._activity(now).timers if isinstance(timer.handle, asyncio.Timeout)]
+        for call in self._new_waits:
+            if call.name in self.parked and not call.is_waking:
+                call.timeouts = [timer for timer in timers if timer.task is call.task]
+        self._new_waits.clear()
+
     def _decide(self, now: float) -> None:
+        if self._new_waits:
+            self._find_timeouts(now)
         if self.idler is not None and self.idler.is_timing_out:
             if (
                 self.idler.eviction is not None
@@ -348,7 +369,26 @@ class Scheduler:
                 return False
             self.timeouts = Timeouts(self.replay, self._sleep)
         created = self._services.created_tasks({timer.task.get_loop() for timer in activity.timers})
-        return self.timeouts.update(activity.timers, self.parked.values(), created, suspends=suspends)
+        changes = self.timeouts.update(activity.timers, self.parked.values(), created, suspends=suspends)
+        for timer in activity.timers:
+            if (name := self.timeouts.name_of(timer)) is not None:
+                changes |= self._add_rival(name, self._waits_under(timer, activity))
+        return changes
+
+    def _waits_under(self, timer: Timer, activity: Activity) -> list[Call]:
+        """Returns the parked waits that a timeout would cancel."""
+        waits = [call for call in self.parked.values() if call.type is StepType.WAIT and call.cancellation is None]
+        tasks = activity.cancelled_by(timer, self._tasks) if waits else set()
+        return [call for call in waits if call.task in tasks]
+
+    def _add_rival(self, sleep: str, waits: list[Call]) -> bool:
+        """Releases the waits that have yet to store that this sleep cancels them. Returns whether there are any."""
+        unaware = [call for call in waits if call.waiting and sleep not in (call.waiting.rivals or ())]
+        unaware = [call for call in unaware if sleep not in call.timeout_sleeps]
+        for call in unaware:
+            call.timeout_sleeps += (sleep,)
+            self.release(call)
+        return bool(unaware)
 
     def _continue_replay(self, first: Call, activity: Activity) -> bool:
         """Acts when an idle handler has not made or cancelled the call that the stored order has next."""

@@ -30,6 +30,7 @@ class Timeouts:
         self._replay = replay
         self._sleep = sleep
         self._sleeps: dict[tuple[int, float], tuple[Timer, Task]] = {}
+        self._names: dict[tuple[int, float], str] = {}
         self._seen: dict[str, list[Timer | None]] = {}
         """The timeouts that have covered each call, in order. None stands for one of a try that has failed."""
 
@@ -40,6 +41,10 @@ class Timeouts:
     def sleep_of(self, timer: Timer) -> Task | None:
         """Returns the task that sleeps for a timeout, if any. The calls need not be parked."""
         return self._sleeps[timer.key][1] if timer.key in self._sleeps else None
+
+    def name_of(self, timer: Timer) -> str | None:
+        """Returns the name of the sleep for a timeout, if it has one."""
+        return self._names.get(timer.key)
 
     def update(
         self, timers: list[Timer], calls: Collection[Call], created: Mapping[Task, Origin], *, suspends: bool
@@ -53,7 +58,7 @@ class Timeouts:
         for key, (timer, task) in list(self._sleeps.items()):
             changes |= not task.done() and task not in parked
             if not timer.is_active():
-                del self._sleeps[key]
+                del self._sleeps[key], self._names[key]
                 if not task.done():
                     task.get_loop().call_soon_threadsafe(task.cancel)
                     changes = True
@@ -63,6 +68,7 @@ class Timeouts:
                 changes = True
                 if loop is timer.task.get_loop():
                     self._sleeps[timer.key] = timer, asyncio.create_task(self._fire(timer, name))
+                    self._names[timer.key] = name
         return changes
 
     def cancel(self) -> None:

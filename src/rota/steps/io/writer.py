@@ -22,14 +22,17 @@ from rota.io.postgres.error_classes import is_data_error, is_outage
 from rota.model.ids import JobId
 from rota.queue.steps import (
     Begin,
+    Close,
     Discard,
     Failed,
     Interrupt,
     Join,
     Order,
+    Probe,
     Receive,
     Rejected,
     Restore,
+    SetRivals,
     Sleep,
     Spawn,
     Step,
@@ -83,6 +86,7 @@ class StepWriter:
         self._held_rows = held_rows
         tries, waits, children = _Lane(), _Lane(), _Lane()
         self._lanes = {Succeeded: tries, Failed: tries, Sleep: waits, Wait: waits, Spawn: children, Join: children}
+        self._lanes |= dict.fromkeys((SetRivals, Close, Probe), waits)
         self._lanes |= dict.fromkeys((Order, Receive, Discard, Interrupt), waits) | {Begin: tries, Restore: waits}
         """An application's open transaction can block a wait with a signal, which must not delay the other types."""
         self._keyed = _Lane()

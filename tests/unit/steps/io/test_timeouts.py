@@ -1,6 +1,7 @@
 """An `asyncio` timeout around waiting calls keeps its deadline while the job is suspended."""
 
 import asyncio
+from contextlib import nullcontext
 from random import Random
 
 import pytest
@@ -106,7 +107,9 @@ async def test_the_earlier_event_wins_if_no_worker_was_running(app, form, signal
         await queue.drain()
         assert not await app.wake(job)
         queue.clock.advance(signal_s)
-        await app.signal(job, "x" * 200)
+        is_refused = signal_s == 400 and form is not without_cancelling
+        with pytest.raises(rota.SignalRefused) if is_refused else nullcontext():
+            await app.signal(job, "x" * 200)
         queue.clock.advance(1000)
         await queue.drain()
         assert await app.result(job, timeout_s=0) == signal_s

@@ -59,7 +59,7 @@ async def signal_job(call: Call, params: NewSignal) -> SignalOutcome:
     """Send a signal to a job, for its `ctx.wait` of the same name.
 
     A signal that comes before the wait is stored until then. A signal to a job that has ended, or to a wait that has
-    timed out, is refused with status 409.
+    timed out or lost a race, is refused with status 409.
     """
     job, value = await find_own_job(call, params.id), _value(params)
     waits = (await inspector_of(call).waits([job])).get(job.id, ())

@@ -288,7 +288,7 @@ class StepCalls:
         """Races step calls: `winner, value = await ctx.first(paid=ctx.wait("paid"), late=ctx.sleep("due", 60))`.
 
         Every run gets the same winner. The other calls are abandoned: a running step is cancelled, and none of them
-        runs again. Child jobs keep running.
+        runs again. Child jobs keep running. A wait that has lost refuses its signal, as after its timeout.
 
         Args:
             **branches: Step calls without `await`, or coroutines that make several. In a plain function, pass functions
@@ -301,7 +301,13 @@ class StepCalls:
             StepError: There is no branch, or one is neither a call nor a function that returns one.
         """
         check_branches(branches)
-        return race(branches) if self._host.awaits_steps() else cast(Any, run_on_new_loop(race(branches)))
+        work = race(branches, self._name_of)
+        return work if self._host.awaits_steps() else cast(Any, run_on_new_loop(work))
+
+    def _name_of(self, work: object) -> str | None:
+        """Returns the name of a step call that has not been awaited yet."""
+        calls = {} if self._host.steps is None else self._host.steps.branches.unstarted.copy()
+        return next((name for name, call in calls.items() if call is work), None)
 
     def patched(self, name: str) -> Coroutine[Any, Any, bool]:
         """Marks a change of the code: `if await ctx.patched("fraud-check"): …`.
