@@ -161,7 +161,7 @@ class StepFailed(RotaError):
 
 
 class SignalRefused(RotaError):
-    """A signal or message was not stored: it is invalid, its job has ended or has too many, or its wait has timed out.
+    """A signal or message was not stored: it is invalid, its job has ended or has too many, or its wait is over.
 
     The error names the signal or message and the cause. `rota jobs show ID` shows the job's steps.
     """

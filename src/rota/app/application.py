@@ -681,7 +681,7 @@ class App(Declarations):
 
         Raises:
             SignalRefused: The name or the value is invalid, the job has ended or has too many unreceived signals, or
-                the wait has timed out.
+                the wait has timed out or lost a race.
             JobNotFound: No job has this ID or key.
             DatabaseError: There is no `conn`, and the database is unavailable or cannot be used.
         """

@@ -44,6 +44,10 @@ CREATE FUNCTION :"schema".hold_job(job_id uuid, after uuid[], if_failed text, pa
     SELECT :"schema".hold_after(array_fill(1, ARRAY[cardinality(after)]), after, ARRAY[if_failed], ARRAY[job_id], '{t}')
 $$;
 
+-- Its deliver_signal and hand_over call this.
+CREATE FUNCTION :"schema".put_signal(of_job uuid, of_name text, value text, notes text, clock timestamptz)
+    RETURNS boolean LANGUAGE sql AS $$ SELECT :"schema".put_signal(of_job, of_name, value, notes, clock, clock) $$;
+
 -- Its set_schedule calls this.
 CREATE FUNCTION :"schema".store_schedule(given :"schema".schedules, payload jsonb, at timestamptz)
     RETURNS :"schema".schedules LANGUAGE sql AS $$ SELECT * FROM :"schema".put_schedule(given, payload, at, false) $$;

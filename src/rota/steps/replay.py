@@ -108,6 +108,12 @@ class Replay:
         return max([step.epoch or 0 for step in self.stored.values()], default=0)
 
     @cached_property
+    def open_waits(self) -> list[str]:
+        """The names of the stored waits that can still get a signal."""
+        waits = (step for step in self.stored.values() if step.type is StepType.WAIT)
+        return [step.name for step in waits if step.state is StepState.WAITING and not step.abandoned]
+
+    @cached_property
     def longest_run_s(self) -> float:
         """The longest time between two writes of one earlier run."""
         times: dict[int | None, list[datetime]] = {}

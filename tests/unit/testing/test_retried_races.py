@@ -1,7 +1,7 @@
 """A retry from a step starts a race again as a whole, and leaves the other waits alone."""
 
 import asyncio
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import pytest
 
@@ -69,7 +69,8 @@ async def started(app, queue, *signals):
     job = await app.enqueue("settle", {})
     await queue.drain()
     for name in signals:
-        await app.signal(job.id, name)
+        with suppress(rota.SignalRefused):
+            await app.signal(job.id, name)
     await queue.drain()
     return job.id
 

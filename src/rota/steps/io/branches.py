@@ -273,7 +273,13 @@ class Branches:
         await self.wait_for_turn(call)
 
     async def wait_for_event(
-        self, call: Call, step: Step, failed: tuple[str, Failure | None] | None = None, *, ends_run: bool = False
+        self,
+        call: Call,
+        step: Step,
+        failed: tuple[str, Failure | None] | None = None,
+        *,
+        ends_run: bool = False,
+        is_decided: bool = False,
     ) -> None:
         """Ends the run, or returns when a step that waits may be able to continue while the handler has other work.
 
@@ -282,9 +288,10 @@ class Branches:
             step: Its step, as it was last read or written.
             failed: The error of a try that has just failed.
             ends_run: Whether the run must end as soon as no step is in progress, even if this one has ended.
+            is_decided: Whether it only waits for a sender's transaction, which `on_wait` does not interrupt.
         """
         assert self._replay is not None, "the call has begun"
-        if self.on_wait is not None and step.state is StepState.WAITING:
+        if self.on_wait is not None and step.state is StepState.WAITING and not is_decided:
             await self.on_wait(call, self._replay, False)
         now, due_in_s = call.now(), math.inf if step.due_in_s is None else step.due_in_s
         call.is_ready, call.due_at = False, now + due_in_s
@@ -307,7 +314,7 @@ class Branches:
             call.waiting = None
             self._replay.stop_waiting(call.name)
             self.scheduler.ending.discard(call.name)
-        if self.on_wait is not None:
+        if self.on_wait is not None and not is_decided:
             await self.on_wait(call, self._replay, True)
 
     async def wait_for_slot(self, call: Call) -> None:

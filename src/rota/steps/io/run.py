@@ -62,6 +62,7 @@ from rota.steps.io.compensation import Compensation
 from rota.steps.io.first import race
 from rota.steps.io.queue_calls import QueueCalls
 from rota.steps.io.services import StepServices
+from rota.steps.io.signal_races import Check, SignalRaces
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
 from rota.steps.io.threads import StepThreads
 from rota.steps.io.transactions import lost_write
@@ -104,6 +105,7 @@ class StepRun:
         self._compensation = Compensation(services, self.branches) if services.compensates else None
         self._names: dict[str, object] = {}
         self._threads = StepThreads(services, self.branches)
+        self._signals = SignalRaces(services, self.branches)
         self._bystanders = Bystanders()
         self.aftermath = Aftermath()
         self.queue_calls: QueueCalls | None = None
@@ -365,7 +367,10 @@ class StepRun:
         async def advance(call: Call, replay: Replay) -> Step:
             if call.stored is not None and action_for(call.stored) is Action.SUSPEND:
                 await branches.wait_for_event(call, call.stored)
+                await self._signals.await_senders(call, call.stored, replay)
             elif call.stored is not None:
+                await self._signals.await_senders(call, call.stored, replay)
+                branches.take_turn(call)
                 await branches.wait_for_turn_of_event(call, call.stored)
             write = Sleep(services.job.lease, name, call.number, seconds, after_turn=call.after_turn)
             while True:
@@ -373,6 +378,8 @@ class StepRun:
                 if step.state is not StepState.WAITING:
                     return step
                 await branches.wait_for_event(call, step)
+                # A suspension after its end would start the timeout again.
+                await self._signals.await_senders(call, step, replay)
 
         await self._call(name, StepType.SLEEP, advance, blocking=False, is_timeout=True)
 
@@ -530,7 +537,7 @@ class StepRun:
         *,
         blocking: bool,
         before_turn: Prepare | None = None,
-        check: Callable[[Call, Step], Awaitable[Step]] | None = None,
+        check: Check | None = None,
         is_typed: bool = False,
     ) -> Step:
         """Returns a step that has ended, after a write if it needs one. Suspends the run if the step must wait.
@@ -546,7 +553,7 @@ class StepRun:
         async def advance(call: Call, replay: Replay) -> Step:
             step = call.stored
             if step is not None and action_for(step) is Action.SUSPEND:
-                await branches.wait_for_event(call, step)
+                await branches.wait_for_event(call, await self._signals.store_rivals(call, step))
             elif step is not None and step.number is not None and check is not None:
                 step = await check(call, step)
             if step is None and (marking := self._marking) is not None:
@@ -576,10 +583,11 @@ class StepRun:
                     if step.state is StepState.WAITING:
                         continue
                 if step.state is StepState.WAITING or (services.replays and not has_rivals):
+                    step = await self._signals.store_rivals(call, step)
                     await branches.wait_for_event(call, step, ends_run=step.state is not StepState.WAITING)
             return step
 
-        return await self._call(name, called, advance, blocking=blocking, before_turn=before_turn)
+        return await self._call(name, called, advance, blocking=blocking, before_turn=before_turn, check=check)
 
     async def _replay_if_records_are_lost(self, call: Call) -> None:
         """Ends the run if the store may have rejected a call because it has lost the job that the call names."""
@@ -594,6 +602,7 @@ class StepRun:
         *,
         blocking: bool,
         before_turn: Prepare | None = None,
+        check: Check | None = None,
         is_timeout: bool = False,
     ) -> Step:
         """Returns a step that has ended, in its turn. A call that the handler cancels raises that in its turn too.
@@ -601,13 +610,14 @@ class StepRun:
         Args:
             advance: Returns the step once it has ended. It is not called if an earlier run has stored the turn.
             before_turn: Prepares the value of a step that is done. Nothing may be awaited after the turn.
+            check: As in `_stored`.
         """
         call = self.branches.enter(name, called, blocking=blocking)
         call.is_timeout = is_timeout
         try:
             while True:
                 try:
-                    step = await self._outcome(call, advance, before_turn)
+                    step = await self._outcome(call, advance, before_turn, check)
                     break
                 except asyncio.CancelledError as cancellation:
                     if not self.branches.is_cancelled_by_handler(call):
@@ -626,12 +636,17 @@ class StepRun:
             assert call.cancellation is not None, "an abandoned call has been cancelled"
             raise call.cancellation
         self._received_epochs[name] = step.epoch
+        self._signals.last_outcome = step
+        if call.cancellation is not None:
+            self._signals.received_after_cancel(call, step)
         if step.state is CANCELLED:
             reason = self.branches.cancelled = step.error or ""
             raise own_cancellation(self.services.job.id, reason)
         return step
 
-    async def _outcome(self, call: Call, advance: Advance, before_turn: Prepare | None) -> Step | None:  # noqa: PLR0912
+    async def _outcome(  # noqa: PLR0912
+        self, call: Call, advance: Advance, before_turn: Prepare | None, check: Check | None
+    ) -> Step | None:
         """Returns when it is the call's turn, with its step or with None if it is abandoned."""
         branches, blocking = self.branches, call.blocking
         replay = self._replay or await self._load(call)
@@ -647,26 +662,30 @@ class StepRun:
                 self.services.progressed, confirms=call.type is not STEP, blocking=blocks
             )
         step, is_replayed, unstored = call.stored, has_turn(call.stored), None
+        in_time = None
         if step is not None and step.abandoned:
             await branches.wait_for_turn(call, is_ready=call.cancellation is not None)
             return None
         if call.cancellation is not None:
             # The loser of a race must not keep a signal or message, which a later call is to receive.
             if not is_replayed or (step is not None and step.type in _TAKING and replay.turns.may_have_lost(step)):
-                if not call.is_abandoned:
-                    branches.unstored[call.name], call.is_abandoned = branches.order(call, abandoned=True), True
-                await branches.wait_for_turn(call)
-                return None
+                in_time = None if check is None else await self._signals.signal_in_time(call, check)
+                if in_time is None:
+                    await self._abandon(call)
+                    return None
             branches.owe_cancellation(call)
         if not is_replayed or (call.type in _TAKING and _is_unreadable(step, replay)):
             if branches.unstored:
                 await branches.store_order(blocking=blocking)
             compensation = self._compensation
-            step = await (
+            step = in_time or await (
                 advance(call, replay) if compensation is None else compensation.advance(call, replay, advance)
             )
             if step.turn != (replay.turns.held(call.name) or branches.take_turn(call)):
                 if has_event(step):
+                    if not call.is_timeout:
+                        await self._signals.await_senders(call, step, replay)
+                        branches.take_turn(call)
                     await branches.wait_for_turn_of_event(call, step)
                 unstored = branches.order(call)
         if before_turn is not None and step is not None and step.state is StepState.DONE:
@@ -682,6 +701,14 @@ class StepRun:
             # No other outcome could have come first, so the handler need not wait for this write.
             branches.unstored[call.name] = unstored
         return step
+
+    async def _abandon(self, call: Call) -> None:
+        """Returns when a call that the handler has cancelled may raise that."""
+        if not call.is_abandoned:
+            self.branches.scheduler.precede_events(call)
+            self.branches.unstored[call.name], call.is_abandoned = self.branches.order(call, abandoned=True), True
+        await self._signals.close(call)
+        await self.branches.wait_for_turn(call)
 
     async def _store_turn(self, call: Call, step: Step, order: Order) -> None:
         """Stores the turn of a call that has concurrent calls, before the handler receives its outcome."""

@@ -68,6 +68,12 @@ class Timer(NamedTuple):
         elif (waiter := self.task._fut_waiter) is not None and not waiter.done():
             waiter.set_result(None)
 
+    def cancel_again(self) -> None:
+        """Repeats the cancellation of an expired `asyncio.Timeout` whose task has gone on inside its block."""
+        if "[expiring]" in repr(self.handle):
+            self.task.uncancel()
+            self.task.cancel()
+
 
 @dataclass(slots=True)
 class Activity:
@@ -99,6 +105,20 @@ class Activity:
                 found.add(task)
                 if task in self.awaits:
                     pending += (one for one in _futures(*self.awaits[task]) if isinstance(one, asyncio.Task))
+        return found
+
+    def cancelled_by(self, timer: Timer, callers: Collection[Task]) -> set[Task]:
+        """Returns the tasks that a timeout cancels, also through `await`, `gather`, a `TaskGroup` and `ctx.first`."""
+        found, pending = set(), [timer.task] if timer.cancels else []
+        while pending:
+            if (task := pending.pop()) not in found:
+                found.add(task)
+                waiter, chain = self.awaits.get(task, (None, []))
+                futures = _futures(waiter, chain if _is_in(chain, RACES, "race") else [])
+                pending += (one for one in futures if isinstance(one, asyncio.Task))
+                for value in takewhile(lambda value: value is not timer.handle, reversed(list(_values(chain)))):
+                    if type(value) is asyncio.TaskGroup:
+                        pending += (one for one in (*callers, *self.awaits) if _is_in_group(one, value))
         return found
 
     def waits_for(self, task: Task, others: Container[Task], *, inside: object = None) -> bool:
@@ -246,6 +266,10 @@ def _is_awaited(task: Any) -> bool:
     """Returns whether `gather`, `wait`, a `TaskGroup` or the like waits for a task."""
     callbacks = (getattr(callback, "func", callback) for callback, _ in task._callbacks or ())
     return any((getattr(callback, "__module__", None) or "").startswith("asyncio.") for callback in callbacks)
+
+
+def _is_in_group(task: Any, group: asyncio.TaskGroup) -> bool:
+    return any(getattr(callback, "__self__", None) is group for callback, _ in task._callbacks or ())
 
 
 def _has_callback(future: Any, prefix: str) -> bool:

@@ -76,11 +76,11 @@ async def test_a_race_has_the_same_winner_on_every_run(
         await queue.drain()
         if worker_is_down:
             queue.clock.advance(paid_after_s)
-            await app.signal(job, "paid")
-            queue.clock.advance(100)
         else:
             await queue.drain(for_s=paid_after_s)
+        with suppress(rota.SignalRefused):
             await app.signal(job, "paid")
+        queue.clock.advance(100)
         assert (await finish(app, queue, job), trail) == (expected, [expected])
 
 
@@ -96,7 +96,8 @@ def test_a_plain_function_races_too(app, paid_after_s, expected, replay_steps):
     with in_memory(app, replay_steps=replay_steps) as queue:
         job = order.enqueue()
         queue.sync.drain(for_s=paid_after_s)
-        app.sync.signal(job, "paid", 5)
+        with suppress(rota.SignalRefused):
+            app.sync.signal(job, "paid", 5)
         queue.sync.drain(for_s=2000)
         assert app.sync.result(job) == expected
 
@@ -207,7 +208,8 @@ async def test_a_call_that_timed_out_stays_abandoned(app, limited, primary_is):
         job = await app.enqueue(flow)
         await queue.drain()
         if primary_is == "a wait":
-            await app.signal(job, "primary", "primary")
+            with pytest.raises(rota.SignalRefused):
+                await app.signal(job, "primary", "primary")
         await app.signal(job, "approval")
         assert await finish(app, queue, job) == "fallback"
         assert [step.name for step in await app.steps(job) if step.abandoned] == ["primary"]

@@ -284,7 +284,7 @@ class Host(ABC):
 
     def awaits_steps(self) -> bool:
         """Returns whether the caller of a step gets a coroutine. Otherwise the call blocks."""
-        return (self.handler.is_async or IN_RACE.get()) and asyncio._get_running_loop() is not None
+        return (self.handler.is_async or IN_RACE.get() is not None) and asyncio._get_running_loop() is not None
 
     async def with_steps(self, start: Callable[[], Awaitable[Any]], *, last: bool = True) -> Any:
         """Runs an async handler, and then ends its steps as `Branches.end` does.
