@@ -950,7 +950,8 @@ class App(Declarations):
         for_s = to_seconds(for_s)
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
         store = await self._at_home(tenant)._backend.asked()
-        by_job = running.id if (running := CURRENT.get()) and running.tenant == tenant else None
+        running = CURRENT.get()
+        by_job = running.job.id if running and tenant is not None and running.job.tenant == tenant else None
         await store.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
 
     async def resume(
