@@ -1,5 +1,4 @@
 -- Keeps the signals and messages that do not fit the type of their wait or receive.
--- routines: d838f7a8aa
 
 CREATE TABLE :"schema".rejected_values (
     job_id      uuid        NOT NULL,

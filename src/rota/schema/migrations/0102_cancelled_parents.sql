@@ -1,5 +1,4 @@
 -- Records the jobs that were cancelled with their children, so that later children are cancelled too.
--- routines: d838f7a8aa
 
 CREATE TABLE :"schema".cancelled_parents (
     job_id uuid NOT NULL,

@@ -1,5 +1,4 @@
 -- Stores whether a join raises, which calls a wait races, and when a signal was sent.
--- routines: d838f7a8aa
 
 ALTER TABLE :"schema".pending_signals ADD COLUMN sent_at timestamptz;
 ALTER TABLE :"schema".steps

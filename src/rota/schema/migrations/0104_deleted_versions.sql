@@ -1,4 +1,3 @@
 -- Lets a job that can be retried remember a newer version that has been deleted.
--- routines: d838f7a8aa
 
 ALTER TABLE :"schema".ended_jobs ADD COLUMN deleted_newer_id uuid;

@@ -1,5 +1,4 @@
 -- Lets a batch wait for the holder of a key, and keeps what other jobs need of a deleted job.
--- routines: d838f7a8aa
 
 ALTER TABLE :"schema".ended_jobs ADD COLUMN root_cause_id uuid;
 ALTER TABLE :"schema".dependencies ADD COLUMN batch_repeats integer;

@@ -1,6 +1,5 @@
 -- Finds the jobs of a serial key, and gives one to the jobs that are open or may be retried. It waits for no worker: a job
 -- that is locked at this moment gets none. Nor does one that waits in a join, perhaps for the next job of its key.
--- routines: d838f7a8aa
 
 CREATE INDEX open_jobs_serial_key ON :"schema".open_jobs (serial_key, serial_turn, id) WHERE serial_key IS NOT NULL;
 
