@@ -79,6 +79,7 @@ async def test_a_retried_job_waits_for_the_one_that_has_started(queue):
     await add(queue, "3", MERGE)
     await queue.retry(failed.job_id)
     assert not await start(queue)
+    assert (await queue.row(failed.job_id)).key_stage == "serial"
     await queue.finish_each(running)
     assert await run_all(queue) == ["1", "3"]
 

@@ -88,7 +88,7 @@ class History:
         """Finds out whether the job has left its work to a duplicate."""
         job.state = State.QUEUED
         for one in await self.awaited(job.id):
-            if (other := self.oracle.jobs[one.id]) not in job.after + job.outranks:
+            if (other := self.oracle.jobs[one.id]) not in job.after:
                 self.oracle.handed_over(job, other)
 
     def pick(self, *states):

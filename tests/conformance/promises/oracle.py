@@ -32,8 +32,8 @@ class Job:
     running_limit: object = None
     """The key limit of that run, which a later duplicate does not change."""
     tenant: str | None = None
-    outranks: list = field(default_factory=list)
-    """The jobs whose payloads it was meant to replace, and which it may therefore wait for."""
+    has_turn: bool = False
+    """Whether it has started and not ended since, so that the other jobs of its unique key wait."""
     may_end_as: set = field(default_factory=set)
     is_untouched: bool = True
     has_started: bool = False
@@ -82,7 +82,6 @@ class Oracle:
         if result.created:
             after = [self.jobs[job_id] for job_id in call.after or ()]
             job = Job(result.id, call.kind, [call], call.due, after, dict(call.options))
-            job.outranks = [one for one in self.twins(job) if call.key in REPLACING and one.kind == job.kind]
             self.jobs[job.id] = job
             return
         job = self.jobs[result.id]
@@ -100,6 +99,14 @@ class Oracle:
         key = job.options.get("dedupe")
         return [one for one in self.in_state(State.QUEUED) if one is not job and one.options.get("dedupe") == key]
 
+    def in_line(self, job):
+        """The other jobs of its unique key, if those run one at a time."""
+        if job.calls[0].key not in (*QUEUED_SCOPE, "open"):
+            return []
+        return [
+            one for one in self.jobs.values() if one is not job and one.options.get("dedupe") == job.options["dedupe"]
+        ]
+
     def started(self, claimed, stops_at):
         job, now = self.jobs[claimed.id], self.queue.now
         assert not job.stand_in, f"{job} runs although a duplicate does its work"
@@ -113,6 +120,7 @@ class Oracle:
             assert now < (self.deadline(job, job.calls[0]) or stops_at), f"{job} starts after its deadline"
             self.check_turn(job)
         job.state, job.stops_at, job.has_started, job.is_untouched = State.LEASED, stops_at, True, False
+        job.has_turn = True
         job.running_limit = job.options.get("key_limit")
         self.starts.append((now, job.kind, job.running_limit))
 
@@ -135,7 +143,7 @@ class Oracle:
         limits = [one.options.get("key_limit") for one in queued]
         for other in queued if job.kind == "plain" and self.keeps_places else ():
             limit = other.options.get("key_limit")
-            is_comparable = other.kind == job.kind and other.is_untouched and not (other.after or other.outranks)
+            is_comparable = other.kind == job.kind and other.is_untouched and not other.after
             if is_comparable and (not limit or limits.count(limit) == 1) and not any(self.obstacles(other)):
                 places = [(-one.options.get("priority", 0), one.due) for one in (job, other)]
                 assert places[0] <= places[1], f"lost place: {job} starts before {other}"
@@ -148,7 +156,9 @@ class Oracle:
         alike = [one for one in running if one.kind == job.kind and one.state is State.LEASED]
         queue, order_key, limit = options.get("queue", "default"), options.get("order_key"), options.get("key_limit")
         ordered = [one for one in self.jobs.values() if order_key and one.options.get("order_key") == order_key]
+        line = [one for one in self.in_line(job) if not one.stand_in]
         found = {
+            "unique_key": any(one.has_turn or (one in running and job.calls[0].key != "open") for one in line),
             "paused": self.paused & {("kind", job.kind), ("tenant", job.tenant), ("queue", queue)},
             "no_queue": queue not in self.served,
             "fleet_limit": limits.fleet and len(alike) >= limits.fleet,
@@ -164,7 +174,8 @@ class Oracle:
             )
         if not strict:
             found["not_due"] = job.due > now or job in running
-            found["after"] = any(one.state not in ENDED for one in job.after + job.outranks) or job.stand_in
+            found["after"] = any(one.state not in ENDED for one in job.after) or job.stand_in
+            found["unique_key"] |= any(one in running or (one.state not in ENDED and one.id < job.id) for one in line)
             found["order_key"] |= any(
                 one.holds_order and (one.id < job.id or job.was_reopened) for one in ordered if one is not job
             )
@@ -187,10 +198,10 @@ class Oracle:
         for row in rows:
             job = self.jobs[row.id]
             if row.state in ENDED and job.state not in ENDED:
-                job.ended_at = row.finished_at
+                job.ended_at, job.has_turn = row.finished_at, False
                 ended.append(job)
             job.state, job.tenant = row.state, row.tenant
-            job.is_untouched &= not job.outranks and not any(one.was_retried for one in job.after)
+            job.is_untouched &= not any(one.was_retried for one in job.after)
             self.check_outcome(job, row)
             owners = {self.tenants[number] for number in json.loads(row.payload)["calls"]}
             assert row.tenant is None or owners == {row.tenant}, f"{row.tenant} can read the data of {owners}"

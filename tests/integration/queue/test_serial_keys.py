@@ -90,3 +90,22 @@ async def test_a_retried_job_does_not_start_beside_a_claim_that_is_under_way(sto
     assert await conns[0].fetch(statement("rota.queue.io.sql", "claim.sql", "rota"), *request)
     assert (await store.retry(failed.id)).outcome == "queued"
     assert await claim(store, "other") == []
+
+
+async def test_an_autoscaler_sees_a_parked_job_whose_key_is_free(store, conns):
+    first = await store.enqueue(NewJob("other", dedupe=JOB.dedupe))
+    await store.enqueue(NewJob("work", dedupe=rota.replace_key("k")))
+    await store.admit()
+    examined = "SELECT array_agg(kind) FROM rota.jobs_to_examine(now())"
+    assert await conns[0].fetchval(examined) is None
+    await store.cancel([first.id])
+    assert await conns[0].fetchval(examined) == ["work"]
+
+
+async def test_why_finds_a_cycle_through_a_key(store, conns):
+    first = await store.enqueue(NewJob("other", dedupe=JOB.dedupe, after=((await store.enqueue(NewJob("a"))).id,)))
+    second = await store.enqueue(NewJob("work", dedupe=rota.replace_key("k")))
+    await conns[0].execute("UPDATE rota.dependencies SET awaited_id = $1", second.id)
+    await store.admit()
+    (row,) = await store.show(second.id)
+    assert (await MonitorQueries(store.database).facts(row)).cycle.jobs == [first.id, second.id]

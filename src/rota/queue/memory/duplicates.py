@@ -55,7 +55,7 @@ class MemoryDuplicates:
         is_cancelled = row.cancel_asked_at is not None or row.compensation_asked_at is not None
         if row.dedupe_scope is not Scope.OPEN or not is_cancelled or row.dedupe_key == key_of(row.kind):
             return False
-        self._rows.serial_keys[row.id] = f"{Scope.OPEN}:{row.dedupe_key}"
+        self._rows.set_serial_key(row.id, f"{Scope.OPEN}:{row.dedupe_key}")
         self._rows.serial_turns[row.id] = True
         self._rows.write(row, dedupe_key=None, dedupe_scope=None)
         return True

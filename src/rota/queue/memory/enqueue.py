@@ -101,7 +101,7 @@ class MemoryEnqueue:
         self._rows.note_key(job_id, dedupe, job_id)
         serial_key = f"{dedupe.scope}:{dedupe.key}"
         if dedupe.scope is Scope.QUEUED or (dedupe.scope is Scope.OPEN and self._rows.of_serial_key(serial_key)):
-            self._rows.serial_keys[job_id] = serial_key
+            self._rows.set_serial_key(job_id, serial_key)
         elif dedupe.scope is Scope.FOREVER:
             self._rows.forever[dedupe.key] = job_id
         elif dedupe.scope is Scope.THROTTLE:

@@ -95,6 +95,8 @@ class MemoryRows:
         self.awaited_results: defaultdict[JobId, set[JobId]] = defaultdict(set)
         self.arrivals = count(1)
         self.notices: list[str] = []
+        self._lines: defaultdict[str, set[JobId]] = defaultdict(set)
+        """The open jobs of each serial key."""
         self._again_epochs: dict[JobId, int] = {}
         self.on_run_after: Callable[[datetime], None] = lambda _run_after: None
         """Called with each due time that a program gives, which a test may have computed from its own clock."""
@@ -137,6 +139,8 @@ class MemoryRows:
             self._clear_open_columns(row.id)
         else:
             self.open[row.id] = new
+            if row.id in self.serial_keys:
+                self._lines[self.serial_keys[row.id]].add(row.id)
             self.dependents_deadlines.pop(row.id, None)
         return new
 
@@ -144,6 +148,8 @@ class MemoryRows:
         """Deletes what is stored only for an open job."""
         self.turns.discard(job_id)
         self.serial_turns.pop(job_id, None)
+        if job_id in self.serial_keys:
+            self._lines[self.serial_keys[job_id]].discard(job_id)
         if self.stand_ins.pop(job_id, None):
             self.skipped.add(job_id)  # A job that ends with its duplicate does not block its order key.
         else:
@@ -237,7 +243,12 @@ class MemoryRows:
         """Returns the open jobs of a serial key, the oldest first."""
         if key is None:
             return []
-        return [self.open[job_id] for job_id in sorted(self.open) if self.serial_keys.get(job_id) == key]
+        return [self.open[job_id] for job_id in sorted(self._lines.get(key, ())) if job_id in self.open]
+
+    def set_serial_key(self, job_id: JobId, key: str) -> None:
+        """Makes a job one of those of a serial key."""
+        self.serial_keys[job_id] = key
+        self._lines[key].add(job_id)
 
     def serial_followers(self, job_id: JobId) -> list[JobId]:
         """Returns the unstarted jobs that wait for an open job because they have its serial key."""
