@@ -108,6 +108,9 @@ BEGIN
         END IF;
     END LOOP;
 
+    -- This fires the trigger serial_job_moved, which has a job parked if it must wait for another one of its key.
+    UPDATE :"schema".open_jobs AS j SET serial_key = j.serial_key WHERE j.id = ANY (retried) AND j.serial_key IS NOT NULL;
+
     SELECT array_agg(DISTINCT j.kind) INTO kinds FROM :"schema".open_jobs AS j WHERE j.id = ANY (retried);
     IF kinds IS NOT NULL THEN
         PERFORM :"schema".wake(kinds, at);
