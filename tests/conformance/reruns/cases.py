@@ -4,12 +4,28 @@ from typing import Final
 
 from tests.conformance.reruns.histories import Fault, History, Retry
 from tests.conformance.reruns.programs import Dependent, OnFailure, Program
-from tests.conformance.reruns.recipes import DAY, Approval, Auction, Children, Import, Offer, Order, Trip
+from tests.conformance.reruns.recipes import (
+    DAY,
+    Approval,
+    Auction,
+    Checkout,
+    Children,
+    Import,
+    Newsletter,
+    Offer,
+    Order,
+    Reminders,
+    Render,
+    Review,
+    Transfer,
+    Trip,
+)
 
 IMPORT_FAILS: Final = (Fault("0:page-4"),)
 IMPORT_FAILS_ONCE: Final = (Fault("0:page-4", times=1),)
 HOTEL_FAILS: Final = (Fault("0:hotel"),)
 SHIPPING_FAILS: Final = (Fault("0:ship"),)
+DEBIT_IS_ROLLED_BACK: Final = (Fault("0:debit", "is rolled back", times=1),)
 
 CASES: Final = {
     "a plain retry resumes at the checkpoint": (
@@ -38,7 +54,7 @@ CASES: Final = {
     ),
     "a merge and Again keep the checkpoint": (
         Program((Import(0, "with Again"),), key="merge"),
-        History(IMPORT_FAILS_ONCE, duplicate=True),
+        History(IMPORT_FAILS_ONCE, duplicate=True, only_adds=True),
     ),
     "an interrupted undo needs a choice": (
         Program((Order(0),), OnFailure.UNDO_STEPS),
@@ -115,5 +131,73 @@ CASES: Final = {
     "a late worker gets no late signal": (
         Program((Offer(0, accepted_at=50),)),
         History(no_worker=range(60)),
+    ),
+    "a debit that is rolled back runs again": (
+        Program((Transfer(0),), is_plain=True),
+        History(DEBIT_IS_ROLLED_BACK),
+    ),
+    "a debit that the global session rolls back fails the job": (
+        Program((Transfer(0, "SQLAlchemy", passes_conn=False),), is_plain=True),
+        History(DEBIT_IS_ROLLED_BACK),
+    ),
+    "a rollback is noticed although its run is cancelled": (
+        Program((Transfer(0, "SQLAlchemy", passes_conn=False), Approval(1))),
+        History((*DEBIT_IS_ROLLED_BACK, Fault("0:receipt", "is cancelled", times=1)), (Retry("plain"),)),
+    ),
+    "a join raises the failure of a child": (
+        Program((Children(0),)),
+        History((Fault("0:child-0"),)),
+    ),
+    "a replay does not repeat an enqueue": (
+        Program((Reminders(0),)),
+        History(),
+    ),
+    "an enqueue after a step that a failover has lost is not repeated": (
+        Program((Reminders(0),)),
+        History((Fault("0:open", "meets a failover", times=1),)),
+    ),
+    "a signal that has lost its race is refused": (
+        Program((Offer(0, accepted_at=50), Approval(1, approved_at=60))),
+        History(),
+    ),
+    "a race waits for the commit of a signal that was sent in time": (
+        Program((Offer(0, accepted_at=40),)),
+        History(slow_commits=True),
+    ),
+    "the loser of a race does not win after a retry": (
+        Program((Review(0),)),
+        History((Fault("0:settle"),), (Retry("from step", "0:reject"),), no_worker=range(10, 30)),
+    ),
+    "the plan names the steps of a parallel branch": (
+        Program((Checkout(0),)),
+        History((Fault("0:label"),), (Retry("from step", "0:label"),)),
+    ),
+    "a run that is stopped after a failover leaves no gap": (
+        Program((Import(0), Trip(1))),
+        History((Fault("0:truncate", "meets a failover", times=1), Fault("1:flight", "times out", times=1))),
+    ),
+    "a cancel reaches the children that come later": (
+        Program((Newsletter(0),), is_plain=True),
+        History((Fault("0:lookup-0", "is cancelled with its children", times=1),)),
+    ),
+    "a cancelled job compensates, and a plain retry does not complete it": (
+        Program((Order(0, paid_at=30),), compensates=True),
+        History(retries=(Retry("plain"),), cancel_at=10),
+    ),
+    "a postponed step suspends the job": (
+        Program((Render(0),)),
+        History((Fault("0:render", "finds no slot"),)),
+    ),
+    "a merge that changes a field clears the checkpoint": (
+        Program((Import(0, "without steps"),), key="merge"),
+        History(IMPORT_FAILS_ONCE, duplicate=True),
+    ),
+    "a bulk retry skips a job whose work was undone": (
+        Program((Trip(0),), OnFailure.UNDO_TASK),
+        History(HOTEL_FAILS, (Retry("in bulk"),)),
+    ),
+    "retention keeps the dependent of a failed job": (
+        Program((Trip(0),), dependent=Dependent()),
+        History(HOTEL_FAILS, (Retry("plain", delay=2 * DAY),), retention=True),
     ),
 }

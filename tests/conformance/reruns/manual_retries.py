@@ -1,4 +1,6 @@
-"""An operator who retries a failed job as docs/guide/managing-jobs.md advises."""
+"""Chooses and makes a manual retry as docs/guide/managing-jobs.md advises."""
+
+import re
 
 from msgspec import structs
 
@@ -13,14 +15,18 @@ async def choose(queue: Queue, job_id: rota.JobId, wish: Retry) -> StepChoice:
 
     The operator finds out what was undone in order to pass an option. A plain retry relies on the plan alone.
     """
-    undone = queue.world.undone
+    undone, program = queue.world.undone, queue.tasks.program
     restart = StepChoice(restart=True, keep_signals=wish.keep_signals)
     if wish.way == "restart":
         return restart
-    if wish.way == "plain":
+    error = (await queue.app.status(job_id)).error or ""
+    if (advice := re.search("If it is safe to repeat '(.+?)'", error)) and wish.way != "from step" and not undone:
+        return StepChoice(from_step=advice[1], keep_signals=wish.keep_signals)
+    if wish.way in ("plain", "in bulk"):
         plan = await queue.plan_retry(job_id, StepChoice())
         if plan.outcome == "needs_choice":
-            assert queue.program.has_steps_after_failure, f"a plain retry is refused without a cause: {plan.notes}"
+            has_cause = program.has_steps_after_failure or program.compensates or queue.world.may_fail
+            assert has_cause, f"a plain retry is refused without a cause: {plan.notes}"
         elif not (plan.undo_jobs and undone):
             return StepChoice()
     if wish.way != "from step" and not undone:
@@ -36,7 +42,7 @@ async def _possible_starts(queue: Queue, job_id: rota.JobId) -> list[str]:
     """Returns the steps up to the first one that was undone."""
     starts = []
     for step in await queue.app.steps(job_id):
-        if step.number is not None and step.name in queue.program.steps():
+        if step.number is not None and step.name in queue.tasks.program.steps():
             starts.append(step.name)
         if step.name in queue.world.undone:
             break
@@ -45,7 +51,15 @@ async def _possible_starts(queue: Queue, job_id: rota.JobId) -> list[str]:
 
 async def failed_children(queue: Queue, job_id: rota.JobId) -> list[rota.JobId]:
     children = [step.child_id for step in await queue.app.steps(job_id) if step.child_id is not None]
-    return [job.id for job in await queue.app.jobs.list(ids=children, state="failed")]
+    return [job.id for job in await queue.app.jobs.list(ids=children, state=["failed", "cancelled"])]
+
+
+async def retry_in_bulk(queue: Queue, *, version: int | None = None) -> list[rota.JobId]:
+    """Retries the program's failed jobs without reading a plan, and returns those that are queued again."""
+    conditions = {} if version is None else {"payload": {"version": version}}
+    changes = await queue.app.jobs.retry(task=queue.tasks.workflow, state="failed", dependents=True, **conditions)
+    queue.world.note(f"the operator retries {len(changes.changed)} in bulk, and skips {[*changes.skipped.values()]}")
+    return changes.changed
 
 
 async def retry(queue: Queue, job_id: rota.JobId, choice: StepChoice) -> None:

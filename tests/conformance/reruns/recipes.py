@@ -6,94 +6,24 @@ by `LAST_INPUT`. A fixed deadline must be before that minute, and a timeout must
 
 import asyncio
 import json
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
-from datetime import datetime, timedelta
-from random import Random
-from typing import Any, Final, Literal, Self
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
+from typing import Any, Final, Literal
 
 import rota
-from tests.conformance.reruns.world import Moment, World
+from tests.conformance.reruns.bank import Library
+from tests.conformance.reruns.parts import Input, Part, Run
+from tests.conformance.reruns.plain import first, is_plain, resolved, step
+from tests.conformance.reruns.world import Moment
 
 DAY: Final = 24 * 60
 LAST_INPUT: Final = 120
 CLOSE: Final = 45
 """The deadline of the races. Input comes at multiples of ten, so it never ties."""
 PAGES: Final = (0, 1, 2, 3, 4, 5)
-
-
-@dataclass(frozen=True)
-class Input:
-    """A signal or a message. Its sender repeats it while the job is failed."""
-
-    minute: int
-    type: Literal["signal", "message"]
-    name: str
-    value: Any
-
-
-@dataclass
-class Run:
-    """What a part can use in one run of the job.
-
-    Attributes:
-        time_of: Converts a minute to a time on the queue's clock.
-        minute: Returns the current minute.
-        child: The task of the children.
-        bookings: The steps to undo after a failure. As in `examples/order_saga.py`, each is added before it runs.
-    """
-
-    ctx: rota.Context
-    world: World
-    time_of: Callable[[float], datetime]
-    minute: Callable[[], float]
-    child: Any
-    version: int
-    pages: list[int]
-    bookings: list[str] = field(default_factory=list)
-
-    async def step(self, name: str, function: Callable[..., Any], *args: Any) -> Any:
-        result = await self.ctx.step(name, function, *args)
-        await self.world.reached(name, Moment.AFTER_RECORD)
-        return result
-
-    async def put(self, name: str, value: Any) -> Any:
-        """Stores a fact in a step of the same name."""
-        return await self.step(name, self.world.put, name, value)
-
-    async def book(self, name: str) -> Any:
-        """Like `put`, for a fact that a failure undoes."""
-        self.bookings.append(name)
-        return await self.put(name, f"booked for version {self.version}")
-
-
-@dataclass(frozen=True)
-class Part(ABC):
-    """A recipe. `number` is its position in the program, and starts each of its names."""
-
-    number: int
-
-    @classmethod
-    def draw(cls, number: int, random: Random) -> Self:
-        return cls(number)
-
-    def name(self, text: str) -> str:
-        return f"{self.number}:{text}"
-
-    @abstractmethod
-    def effects(self) -> Sequence[str]:
-        """Returns the actions on the world at which a fault can strike, without the number."""
-
-    def steps(self) -> Sequence[str]:
-        """Returns the steps from which a retry can start, without the number."""
-        return self.effects()
-
-    def inputs(self) -> list[Input]:
-        return []
-
-    @abstractmethod
-    async def run(self, run: Run) -> Any: ...
 
 
 @dataclass(frozen=True)
@@ -113,12 +43,39 @@ class Trip(Part):
         flight, hotel = self.name("flight"), self.name("hotel")
         if not self.concurrent:
             return [await run.book(flight), await run.book(hotel)]
-        # An undo must not begin while the other booking is under way.
-        results = await asyncio.gather(run.book(flight), run.book(hotel), return_exceptions=True)
-        for result in results:
-            if isinstance(result, BaseException):
-                raise result
-        return results
+        return await side_by_side(lambda: run.book(flight), lambda: run.book(hotel))
+
+
+@dataclass(frozen=True)
+class Checkout(Part):
+    """steps.md, "Races and concurrent steps": one branch packs and labels, while another waits and then charges."""
+
+    def effects(self):
+        return ["pack", "label", "charge"]
+
+    async def run(self, run):
+        async def prepare():
+            return [await run.put(self.name("pack"), "a box"), await run.put(self.name("label"), "by air")]
+
+        async def pay():
+            await resolved(run.ctx.sleep(self.name("grace"), timedelta(minutes=2)))
+            return await run.book(self.name("charge"))
+
+        return await side_by_side(prepare, pay)
+
+
+@dataclass(frozen=True)
+class Render(Part):
+    """A step that may find no slot. The job then waits, although the task catches the exception."""
+
+    def effects(self):
+        return ["render"]
+
+    async def run(self, run):
+        try:
+            return await run.put(self.name("render"), "a film")
+        except rota.NoSlot:
+            return "no film"
 
 
 @dataclass(frozen=True)
@@ -132,7 +89,9 @@ class Import(Part):
 
     @classmethod
     def draw(cls, number, random):
-        return cls(number, random.choice(["inside a step", "between steps", "without steps"]))
+        checkpoints = ["inside a step", "between steps", "without steps"]
+        # `Again` would clear the steps of earlier parts.
+        return cls(number, random.choice([*checkpoints, "with Again"] if number == 0 else checkpoints))
 
     def effects(self):
         return ["truncate", "page-1", "page-4", "page-5"]
@@ -182,14 +141,14 @@ class Order(Part):
     async def run(self, run):
         ctx = run.ctx
         await run.book(self.name("reserve"))
-        winner, payment = await ctx.first(
-            paid=ctx.wait(self.name("paid")),
-            late=ctx.sleep(self.name("deadline"), timedelta(hours=5)),
+        winner, payment = await first(
+            paid=lambda: ctx.wait(self.name("paid")),
+            late=lambda: ctx.sleep(self.name("deadline"), timedelta(hours=5)),
         )
         if winner == "late":
             raise rota.Cancelled("The order was not paid in time")
         await run.book(self.name("charge"))
-        await ctx.sleep(self.name("cooling-off"), timedelta(minutes=7))
+        await resolved(ctx.sleep(self.name("cooling-off"), timedelta(minutes=7)))
         return await run.put(self.name("ship"), f"paid {payment}")
 
 
@@ -215,7 +174,7 @@ class Approval(Part):
         return [Input(self.approved_at, "signal", self.name("approval"), {"by": "finance"})]
 
     async def run(self, run):
-        approval = await run.ctx.wait(self.name("approval"), timeout_s=timedelta(hours=5))
+        approval = await resolved(run.ctx.wait(self.name("approval"), timeout_s=timedelta(hours=5)))
         return await run.put(self.name("decide"), approval)
 
 
@@ -237,16 +196,43 @@ class Offer(Part):
         return ["accepted", "closed", "answer"]
 
     def inputs(self):
-        return [Input(self.accepted_at, "signal", self.name("accepted"), True)]
+        return [Input(self.accepted_at, "signal", self.name("accepted"), True, deadline=CLOSE)]
 
     async def run(self, run):
-        accepted = run.ctx.wait(self.name("accepted"))
-        closed = run.ctx.sleep(self.name("closed"), run.time_of(CLOSE))
+        accepted = partial(run.ctx.wait, self.name("accepted"))
+        closed = partial(run.ctx.sleep, self.name("closed"), run.stage.time_of(CLOSE))
         if self.sleep_first:
-            winner, _ = await run.ctx.first(closed=closed, accepted=accepted)
+            winner, _ = await first(closed=closed, accepted=accepted)
         else:
-            winner, _ = await run.ctx.first(accepted=accepted, closed=closed)
+            winner, _ = await first(accepted=accepted, closed=closed)
+        if winner == "closed":
+            run.world.lost.add(self.name("accepted"))
         return await run.put(self.name("answer"), winner)
+
+
+@dataclass(frozen=True)
+class Review(Part):
+    """Two signals race. The expense is rejected, and a second reviewer approves it too late."""
+
+    def effects(self):
+        return ["settle"]
+
+    def steps(self):
+        return ["approve", "reject", "settle"]
+
+    def inputs(self):
+        reject, approve = self.name("reject"), self.name("approve")
+        return [Input(10, "signal", reject, True), Input(20, "signal", approve, True, behind=reject)]
+
+    async def run(self, run):
+        winner, _ = await first(
+            approve=lambda: run.ctx.wait(self.name("approve")),
+            reject=lambda: run.ctx.wait(self.name("reject")),
+        )
+        if winner == "approve":
+            run.world.violations.append("the rejected expense is paid")
+        run.world.lost.add(self.name("approve"))
+        return await run.put(self.name("settle"), winner)
 
 
 @dataclass(frozen=True)
@@ -272,12 +258,12 @@ class Auction(Part):
     async def run(self, run):
         bids = []
         while True:
-            bid = run.ctx.receive(self.name(f"bid-{len(bids)}"), self.name("bids"))
-            closed = run.ctx.sleep(self.name(f"closed-{len(bids)}"), run.time_of(CLOSE))
+            bid = partial(run.ctx.receive, self.name(f"bid-{len(bids)}"), self.name("bids"))
+            closed = partial(run.ctx.sleep, self.name(f"closed-{len(bids)}"), run.stage.time_of(CLOSE))
             if self.sleep_first:
-                winner, value = await run.ctx.first(closed=closed, bid=bid)
+                winner, value = await first(closed=closed, bid=bid)
             else:
-                winner, value = await run.ctx.first(bid=bid, closed=closed)
+                winner, value = await first(bid=bid, closed=closed)
             if winner == "closed":
                 return await run.put(self.name("award"), bids)
             bids.append(value)
@@ -298,8 +284,8 @@ class Cart(Part):
 
     async def run(self, run):
         items = []
-        topic, timeout = self.name("add"), timedelta(hours=5)
-        while item := await run.ctx.receive(self.name(f"item-{len(items)}"), topic, timeout_s=timeout, type=str):
+        receive = partial(run.ctx.receive, topic=self.name("add"), timeout_s=timedelta(hours=5), type=str)
+        while item := await resolved(receive(self.name(f"item-{len(items)}"))):
             items.append(item)
         return await run.put(self.name("checkout"), items)
 
@@ -309,10 +295,11 @@ class Children(Part):
     """batches.md, "Children": spawns two jobs with a start time and a distant deadline, and joins them."""
 
     start: int = 3
+    checks_itself: bool = False
 
     @classmethod
     def draw(cls, number, random):
-        return cls(number, start=random.choice([3, 33]))
+        return cls(number, start=random.choice([0, 3, 33]), checks_itself=random.random() < 0.3)
 
     def effects(self):
         return ["child-0", "child-1"]
@@ -320,12 +307,119 @@ class Children(Part):
     async def run(self, run):
         children = []
         for name in map(self.name, self.steps()):
-            # The delay of a minute keeps a child from running during a failover that loses it.
-            start = max(run.time_of(self.start), run.time_of(run.minute()) + timedelta(minutes=1))
-            job = run.child.using(run_after=start, expires=timedelta(days=5)).new(name)
-            children.append(await run.ctx.spawn(name, job))
+            job = run.child.using(run_after=run.stage.time_of(self.start), expires=timedelta(days=9)).new(name)
+            children.append(await resolved(run.ctx.spawn(name, job)))
             await run.world.reached(name, Moment.AFTER_RECORD)
-        return await run.ctx.join(self.name("join"), children, check=True)
+        if not self.checks_itself:
+            return list(map(str, await resolved(run.ctx.join(self.name("join"), children))))
+        results = await resolved(run.ctx.join(self.name("join"), children, check=False))
+        return raise_first_error(results)
 
 
-RECIPES: Final = (Trip, Import, Order, Approval, Offer, Auction, Cart, Children)
+@dataclass(frozen=True)
+class Reminders(Part):
+    """Enqueues two mails between steps, and then sleeps twice."""
+
+    def effects(self):
+        return ["open", "close"]
+
+    def steps(self):
+        return ["open", "wait-1", "close"]
+
+    async def run(self, run):
+        await run.put(self.name("open"), "a ticket")
+        await run.send_mail(self.name("mail-0"))
+        await run.send_mail(self.name("mail-1"))
+        await resolved(run.ctx.sleep(self.name("wait-0"), timedelta(minutes=4)))
+        await resolved(run.ctx.sleep(self.name("wait-1"), timedelta(minutes=4)))
+        return await run.put(self.name("close"), "solved")
+
+
+@dataclass(frozen=True)
+class Newsletter(Part):
+    """batches.md, "Children": a step enqueues jobs with `parent=`. It does not check whether it must stop."""
+
+    def effects(self):
+        return ["lookup-0", "lookup-1"]
+
+    def steps(self):
+        return ["send"]
+
+    async def run(self, run):
+        await run.step(self.name("send"), self._send, run)
+
+    async def _send(self, run: Run) -> None:
+        for lookup in map(self.name, self.effects()):
+            await run.world.notify(lookup)
+            run.world.repeatable.add(f"{lookup}-mail")  # Each try of the step enqueues it.
+            await run.send_mail(f"{lookup}-mail", parent=run.ctx.id, delay_s=60)
+
+
+@dataclass(frozen=True)
+class Transfer(Part):
+    """steps.md, "A step in your transaction": a read opens a transaction, a step debits, and the task commits."""
+
+    library: Library = "psycopg"
+    passes_conn: bool = True
+
+    @classmethod
+    def draw(cls, number, random):
+        library = random.choice(["psycopg", "SQLAlchemy", "SQLAlchemy"])
+        return cls(number, library, passes_conn=library == "psycopg" or random.random() < 0.5)
+
+    def effects(self):
+        return ["debit", "receipt"]
+
+    def transactions(self):
+        return ["debit"]
+
+    async def run(self, run):
+        name, bank, world = self.name("debit"), run.stage.bank, run.world
+        has_debited = False
+
+        async def debit(conn):
+            nonlocal has_debited
+            await world.reached(name, Moment.BEFORE_EFFECT)
+            await bank.debit(conn, name, run.version)
+            await world.reached(name, Moment.AFTER_EFFECT)
+            has_debited = True
+
+        with suppress(Rollback):
+            async with bank.reading(self.library) as conn:
+                if self.passes_conn:
+                    await step(name, debit, conn, conn=conn)
+                else:
+                    await step(name, debit, None)
+                if has_debited:
+                    await world.reached(name, Moment.BEFORE_COMMIT)
+                await resolved(conn.commit())
+            if has_debited:
+                world.take_effect(name)
+                world.finish(name)
+            await world.reached(name, Moment.AFTER_RECORD)
+        return await run.put(self.name("receipt"), "sent")
+
+
+class Rollback(Exception):
+    """Makes `Transfer` close its connection without a commit, and continue."""
+
+
+async def side_by_side(*branches: Callable[[], Awaitable[Any]]) -> list[Any]:
+    """Runs branches at the same time, or in a plain task one after the other."""
+    if is_plain():
+        return [await branch() for branch in branches]
+    # An undo must not begin while another booking is under way.
+    return raise_first_error(await asyncio.gather(*(branch() for branch in branches), return_exceptions=True))
+
+
+def raise_first_error(results: list[Any]) -> list[Any]:
+    for result in results:
+        if isinstance(result, BaseException):
+            raise result
+    return results
+
+
+RECIPES: Final = (
+    Trip, Checkout, Render, Import, Order, Approval, Offer, Review, Auction, Cart, Children, Reminders, Newsletter,
+    Transfer,
+)  # fmt: skip
