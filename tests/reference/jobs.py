@@ -60,6 +60,8 @@ class ReferenceJobs(MemoryJobs):
 
     def _keep_facts(self, row: JobRow) -> None:
         """Keeps what others may still ask of a deleted job, like the SQL function `keep_facts_of_deleted_jobs`."""
+        if row.id in self._rows.replace_keys:
+            self._rows.deleted_versions[row.id] = row
         throttled, _ = self._enqueuer.throttled.get(row.dedupe_key, (None, None))
         if row.id in (self._rows.forever.get(row.dedupe_key), throttled):
             error = "The job has been deleted, together with its error"

@@ -42,7 +42,8 @@ def loss_of(
         stored: The names of the steps that have ended in the store.
         with_conn: The steps that have committed together with their changes.
         tried: The `after_turn` of each step that has had a failed try, which may have had an effect.
-        progress_step: The number of the step in or after which the run has last reported progress.
+        progress_step: The number of the step in or after which the run has last reported progress, or
+            enqueued or sent something between steps.
     """
     lost = [step for step in received if step.name not in stored]
     atomic = {step.name for step in lost if step.type is StepType.SPAWN}

@@ -13,7 +13,7 @@ from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.monitor.waits import Waiting, WaitType
-from rota.queue.steps import Failed, Rejected, Step, StepState, StepType, StepWrite, Succeeded, Uncommitted
+from rota.queue.steps import Failed, Rejected, Step, StepState, StepType, StepWrite, StoredSteps, Succeeded, Uncommitted
 from rota.steps.io.connections import innermost_transaction, is_closed
 from rota.steps.io.transactions import PAUSE_S
 from rota.steps.tries import FailedTry
@@ -48,9 +48,19 @@ class StepsOfRun(LocalSteps):
         super().__init__(host, job, store=store, random=random, replays=replays)
         self._errors: dict[str, BaseException] = {}
         self._memory = store
+        self._earlier_xacts = store.xacts.get(job.id, {})
         self._xacts: dict[str, str] = {}
+        store.xacts[job.id] = self._xacts
         self._joined: dict[str, str] = {}
         """The transaction or savepoint that would hold the record of each step with `conn=`."""
+
+    async def load(self, *, blocking: bool) -> StoredSteps:
+        """Returns the job's steps. It first marks those that were rolled back in a run that was stopped."""
+        if self._earlier_xacts:
+            found = await self._uncommitted(self._earlier_xacts, blocking=blocking)
+            self._memory.check_transactions(self.job.lease, found.rolled_back)
+            self._earlier_xacts = {}
+        return await super().load(blocking=blocking)
 
     async def write(self, write: StepWrite, *, blocking: bool) -> Step | Rejected:
         """Stores a write."""

@@ -176,7 +176,7 @@ class MemoryRetries:
         newer = []
         for job_id, other_key in self._rows.replace_keys.items():
             if other_key == key and job_id > row.id:
-                other = self._rows.find(job_id)
+                other = self._rows.find(job_id) or self._rows.deleted_versions.get(job_id)
                 if other is not None and _is_same_work(other, row) and (any_payload or other.payload != row.payload):
                     newer.append(job_id)
         return max(newer, default=None)

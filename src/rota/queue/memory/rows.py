@@ -57,6 +57,7 @@ class MemoryRows:
         expires_s: The durations of the deadlines that were given as such.
         last_enqueues: For each open job with a unique key, the columns `on_duplicate` and `replaced_as`.
         replace_keys, progress_steps, again_progress: As in the columns replace_key, progress_step and again_progress.
+        deleted_versions: The deleted jobs with a replace key, for the column deleted_newer_id.
         dependents_deadlines: For each job that has ended with a dependency, its expires_at and expires_s.
         last_runs: For each job, the columns of its last row in `tries` that only a manual retry reads.
         tenant_from: The job from which each job has inherited its tenant.
@@ -87,6 +88,7 @@ class MemoryRows:
         self.expires_s: dict[JobId, float] = {}
         self.last_enqueues: dict[JobId, tuple[OnDuplicate, JobId]] = {}
         self.replace_keys: dict[JobId, str] = {}
+        self.deleted_versions: dict[JobId, JobRow] = {}
         self.progress_steps: dict[JobId, int] = {}
         self.again_progress: dict[JobId, str | None] = {}
         self.dependents_deadlines: dict[JobId, tuple[datetime | None, float | None]] = {}

@@ -82,6 +82,8 @@ class MemorySteps:
         self._standby: dict[JobId, list[StandbyEnqueue]] = {}
         self._joins: dict[JobId, dict[str, list[Dependency]]] = {}
         """The jobs of each join. Their outcomes are final once the join is done."""
+        self.xacts: dict[JobId, dict[str, str]] = {}
+        """The open transactions in which the steps of each job's last run have written."""
 
     # Reading
 

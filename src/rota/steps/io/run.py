@@ -187,6 +187,8 @@ class StepRun:
             may_be_reordered=(job.tries > 1 or job._interrupted) and not self._is_handler(),
         )
         since = first_run_that_counts(after_step, received=self._received_epochs, stored=stored) or job.lease.epoch
+        # A step that runs again repeats this call, so its record must be restored after a failover, as for progress.
+        self.place_progress()
         return RecordedCall(job.lease, after_step, position, digest_of(asked), since, is_strict)
 
     def _is_handler(self) -> bool:
