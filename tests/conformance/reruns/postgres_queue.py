@@ -41,6 +41,10 @@ JOB_TABLES = (
     "cancelled_parents",
     "deleted_dependents",
 )
+CLOSABLE_SQL = """
+    SELECT count(*) FROM rota.batches AS b
+    WHERE b.ended_at IS NULL AND NOT EXISTS (SELECT FROM rota.open_jobs AS o WHERE o.batch_id = b.id)
+"""
 SHIFT_SQL = """
     SELECT 'WITH ' || string_agg(format('%1$s AS (UPDATE rota.%1$s SET %2$s)', table_name, columns), ', ') || ' SELECT'
     FROM (
@@ -179,7 +183,9 @@ class PostgresQueue(Queue):
 
     async def _next_due(self) -> float:
         """Returns the minute at which the worker next has something to do."""
-        await self._store.close_batches()
+        # Time must not be skipped while the worker closes a batch, whose callback would keep the later time.
+        while await self._conn.fetchval(CLOSABLE_SQL):
+            await self._store.close_batches()
         poll = await self._store.poll(list(self.app._handlers), holder=self._worker.holder)
         waits_s = [wait_s for wait_s in (poll.next_due_s, poll.conditions_due_s) if wait_s is not None]
         return self.minute() + min(waits_s, default=float("inf")) / 60
