@@ -29,8 +29,9 @@ def stream(site, kind):
 @on_both_releases
 def test_open_work_continues_under_its_stored_conditions(site, worker):
     (loan,) = site.job_ids("kind = 'loan'")
-    for name in ("offer", "discount", "signature"):  # the first two have lost their races
-        site.json("jobs", "signal", loan, name, "7")
+    for name in ("offer", "discount"):
+        assert "lost a race" in site.rota("jobs", "signal", loan, name, "7").err
+    site.json("jobs", "signal", loan, "signature", "7")
     say = ("jobs", "send", "--key", "chat:zoë", "say")
     assert site.rota(*say, "a duplicate", "--idempotency-key", "first").status == 1
     site.json(*say, "bye")

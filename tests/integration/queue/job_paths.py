@@ -25,7 +25,7 @@ ONLY_OPEN = {
     "once_epoch", "start_claim", "prefetch_epoch", "interrupted_epoch", "grace_until", "placed_epoch",
     "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason",
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
-    "redeliveries", "needs",
+    "redeliveries", "needs", "serial_turn",
 }  # fmt: skip
 ONLY_ENDED = {
     "finished_at",
@@ -64,6 +64,7 @@ ENDINGS = {
     "cancelled dependency": Ending("start_or_cancel_dependents", "cancelled", ("last_error", "run_after")),
     "cancelled duplicate": Ending("end_with_duplicates", "cancelled", ("last_error", "run_after", *FROM_DUPLICATE)),
     "cancelled holder": Ending("end_placeholders", "cancelled", ("last_error", "run_after", "tenant")),
+    "late child": Ending("cancel_late_child", "cancelled", ("last_error",)),
     "deadline": Ending("expire.sql", "expired", ("last_error", "run_after")),
     "success on a runner": Ending("end_jobs.sql", "done"),
 }
@@ -116,6 +117,11 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     if ending == "deadline":
         await store.database.fetch("UPDATE rota.open_jobs SET expires_at = now() WHERE id = $1", job_id)
         return
+    if ending == "late child":
+        await store.database.fetch(
+            "INSERT INTO rota.cancelled_parents SELECT parent_id, 'Stop' FROM rota.open_jobs WHERE id = $1", job_id
+        )
+        return
     if ending in ("cancelled dependency", "cancelled duplicate", "cancelled holder"):
         await store.database.fetch(
             "UPDATE rota.open_jobs SET own_run_after = now(), run_after = $2 WHERE id = $1", job_id, NEVER
@@ -126,7 +132,8 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
            SET state = $2, place = $3, leased_by = $4, lease_epoch = 1, tries = 1, own_run_after = NULL,
                compensates = true, received_notes = '{}', replace_key = 'k', progress_step = 1, again_progress = '{}',
                started_at = now() - interval '2 s', heartbeat_at = now() - interval '1 s', progress = '{"done": 1}',
-               lease_until = CASE $2 WHEN 'leased' THEN now() + $5 END, last_error = 'Earlier', execution_id = 'run'
+               lease_until = CASE $2 WHEN 'leased' THEN now() + $5 END, last_error = 'Earlier', execution_id = 'run',
+               serial_key = 'queued:' || id
            WHERE id = $1 AND set_config('rota.program', '9999', true) <> ''""",
         job_id,
         "queued" if ending == "cancel" else "leased",
@@ -137,7 +144,7 @@ async def _prepare(store: Store, job_id: JobId, ending: str) -> None:
     if ending == "success with a claim":  # It leaves out the jobs whose ends affect others.
         await store.database.fetch(
             "UPDATE rota.open_jobs SET awaited = NULL, batch_id = NULL, order_key = NULL, limit_key = NULL, "
-            "key_stage = NULL WHERE id = $1",
+            "key_stage = NULL, serial_key = NULL WHERE id = $1",
             job_id,
         )
 
@@ -183,6 +190,10 @@ async def _end(store: Store, lease: Lease, ending: str) -> None:  # noqa: PLR091
                 0 if ending == "cancelled holder" else None,
             )
             await store.cancel([awaited.id])
+        case "late child":
+            async with store.database.transaction() as conn:
+                row = await conn.fetchval("DELETE FROM rota.open_jobs o WHERE id = $1 RETURNING o::text", lease.job_id)
+                await conn.execute("INSERT INTO rota.open_jobs SELECT ($1::text::rota.open_jobs).*", row)
         case "success on a runner":
             await RunnerStore(store.database).end([JobOutcome(lease, "done")])
 

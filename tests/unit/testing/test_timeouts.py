@@ -87,7 +87,7 @@ def test_the_simulated_clock_counts_and_the_default_lease_does_not_end_first(app
     assert [type(run.error) for run in late] == [rota.JobTimeout] * 2
 
 
-async def test_a_session_ends_with_the_time_that_the_try_has_left(app):
+async def test_only_an_explicit_deadline_shortens_a_session(app):
     class Recorder:
         def session(self, request):
             return request.deadline
@@ -97,17 +97,14 @@ async def test_a_session_ends_with_the_time_that_the_try_has_left(app):
 
     @app.job
     async def opens(ctx):
-        queue.clock.advance(100)
         deadlines.extend([ctx.session("video.compile"), ctx.session("video.compile", deadline=given)])
 
     app.use_sessions(Recorder())
     with in_memory(app) as queue:
         await app.enqueue(opens)
         await app.enqueue(opens, timeout_s=600)
-        before = datetime.now(UTC)
         await queue.drain()
-    assert deadlines[0] is None and deadlines[1] == deadlines[3] == given
-    assert before + timedelta(seconds=499) < deadlines[2] <= datetime.now(UTC) + timedelta(seconds=501)
+    assert deadlines == [None, given] * 2
 
 
 @pytest.mark.parametrize("timeout_s", [0, -1, "30", True, float("nan"), timedelta(0), timedelta(days=366)])
