@@ -4,6 +4,7 @@ import pytest
 
 import rota
 from rota.queue.job import Outcome, State
+from rota.queue.memory.duplicates import HANDOVERS_MAX, REPLACED
 from rota.queue.new_job import build_job
 from rota.queue.steps import Join, Rejected, Succeeded
 from tests.conformance.endings import ENDINGS, end
@@ -109,8 +110,30 @@ async def test_a_newer_version_ends_a_repetition_that_has_steps(queue):
     await add(queue, "new", REPLACE)
     assert not await start(queue)
     queue.advance(5)
-    assert await queue.finish_one(await start_only(queue, lease.job_id), Outcome.AGAIN) is State.DONE
+    assert await queue.finish_one(await start_only(queue, lease.job_id), Outcome.AGAIN) is State.QUEUED
     assert await run_all(queue) == ["new"]
+    assert (await queue.row(lease.job_id)).state is State.DONE
+
+
+async def test_a_job_that_repeats_fails_with_the_duplicate_that_takes_over(queue):
+    lease = await start_only(queue, await add(queue, "old", REPLACE))
+    second = await add(queue, "new", REPLACE)
+    await queue.finish_one(lease, Outcome.AGAIN, keyed=True)
+    await queue.finish_one(await start_only(queue, second), Outcome.FAILED, error="No")
+    assert (await queue.row(lease.job_id)).state is State.FAILED
+
+
+async def test_an_endless_loop_does_not_pile_up_jobs_that_wait_for_their_duplicates(queue):
+    jobs = [await add(queue, "loop", QUEUED)]
+    states = []
+    for _ in range(HANDOVERS_MAX):
+        lease = await start_only(queue, jobs[-1])
+        jobs.append(await add(queue, "loop", QUEUED))
+        states.append(await queue.finish_one(lease, Outcome.AGAIN, keyed=True))
+    assert states == [State.QUEUED] * (HANDOVERS_MAX - 1) + [State.CANCELLED]
+    first = await queue.row(jobs[0])
+    assert (first.state, first.last_error) == (State.CANCELLED, REPLACED)
+    assert await run_all(queue) == ["loop"]
 
 
 async def test_a_job_does_not_leave_its_work_to_one_that_is_behind_its_dependent(queue):

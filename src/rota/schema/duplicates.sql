@@ -334,17 +334,19 @@ BEGIN
 END
 $$;
 
--- Whether a batch or another job needs the outcome of a job, or of one that has left its work to it.
+-- Whether a job that has raised rota.Again waits for the duplicate that takes over. In an endless loop, such jobs would
+-- pile up. So at HANDOVERS_MAX of queue/memory/duplicates.py, it waits only if a batch or another job needs an outcome.
 CREATE FUNCTION :"schema".is_outcome_needed(of_job uuid) RETURNS boolean
     LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
 BEGIN
-    RETURN EXISTS (
+    RETURN (
         WITH RECURSIVE waiting(id, type) AS (
             SELECT of_job, 'duplicate'
             UNION
             SELECT d.job_id, d.type FROM waiting JOIN :"schema".dependencies AS d ON d.awaited_id BETWEEN waiting.id AND waiting.id)
-        SELECT FROM waiting JOIN :"schema".open_jobs AS o ON o.id BETWEEN waiting.id AND waiting.id
-        WHERE waiting.type <> 'duplicate' OR o.batch_id IS NOT NULL);
+        SELECT EXISTS (SELECT FROM waiting JOIN :"schema".open_jobs AS o ON o.id BETWEEN waiting.id AND waiting.id
+                       WHERE waiting.type <> 'duplicate' OR o.batch_id IS NOT NULL)
+            OR (SELECT count(*) < 100 FROM waiting));
 END
 $$;
 

@@ -6,7 +6,7 @@ The methods are named after the SQL functions that have the same rules.
 import json
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 from uuid import MAX
 
 from msgspec import structs
@@ -23,6 +23,12 @@ from rota.queue.payloads.merging import MERGE_TOO_LARGE, can_merge, merge_rules,
 from rota.queue.payloads.note import merged_notes
 from rota.queue.periodic import key_of
 from rota.queue.steps import NEVER
+
+HANDOVERS_MAX: Final = 100
+"""The most jobs that wait in a row for the duplicates which have taken over after `rota.Again`."""
+REPLACED: Final = (
+    f"A duplicate continues its work. {HANDOVERS_MAX} jobs in a row have left theirs to the next one after rota.Again"
+)
 
 
 class MemoryDuplicates:
@@ -114,7 +120,7 @@ class MemoryDuplicates:
             self._dependencies.hold(row.id)
 
     def ends_repetition(self, row: JobRow, finish: Finish) -> bool:
-        """Returns whether a job that asks for another run is done instead, because its queued duplicate is that run."""
+        """Returns whether a job that asks for another run is cancelled, instead of waiting for its duplicate."""
         if finish.outcome is not Outcome.AGAIN:
             return False
         twin = self._rows.queued_duplicate(row, again=True)
@@ -125,7 +131,7 @@ class MemoryDuplicates:
             if self._rows.open[job_id].batch_id or self._dependencies.is_awaited(job_id):
                 return False
             waiting += [first for first, duplicate in self._rows.stand_ins.items() if duplicate == job_id]
-        return self._takes_over(row, twin, finish)
+        return len(waiting) >= HANDOVERS_MAX and self._takes_over(row, twin, finish)
 
     def _takes_over(self, row: JobRow, twin: JobRow, finish: Finish | None) -> bool:
         """Returns whether the queued duplicate `twin` does the work of a job that is being requeued."""

@@ -35,6 +35,7 @@ from rota.queue.job import (
 from rota.queue.limits import Rate
 from rota.queue.memory.batches import MemoryBatches
 from rota.queue.memory.conditions import may_start
+from rota.queue.memory.duplicates import REPLACED
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.failures import MemoryFailures
 from rota.queue.memory.fleet import MemoryFleet
@@ -206,7 +207,10 @@ class MemoryLeases:
         if finish.outcome in _REQUEUEING:
             if self._fail_if_started_once(row, finish.progress, at):
                 return State.FAILED
-            state = self._state_after_requeue(row, finish)
+            state = self._state_after_requeue(row)
+            if self._enqueuer.duplicates.ends_repetition(row, finish):
+                state = State.CANCELLED
+                finish = structs.replace(finish, error=REPLACED)
         else:
             state = State(finish.outcome)
             if requested.follows is not None:
@@ -448,12 +452,8 @@ class MemoryLeases:
         self.failures.job_failed(row, INTERRUPTED, error=NOT_REPEATED, at=at)
         return True
 
-    def _state_after_requeue(self, row: JobRow, finish: Finish | None = None) -> State:
-        if row.cancel_asked_at is not None:
-            return State.CANCELLED
-        if finish is not None and self._enqueuer.duplicates.ends_repetition(row, finish):
-            return State.DONE
-        return State.QUEUED
+    def _state_after_requeue(self, row: JobRow) -> State:
+        return State.QUEUED if row.cancel_asked_at is None else State.CANCELLED
 
     def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
         """Requeues a leased job. If a queued duplicate does its work, it waits for that."""

@@ -1,7 +1,7 @@
 -- Requeues leased jobs, fenced by epoch. A failed try counts; a yield, snooze, give-back or rejection does not; and a
 -- successful run that asks to run again resets the tries. A job whose queued-scope key is held by a queued duplicate
 -- gives up the key, and waits for that duplicate if it does its work (continuing_job).
--- After a successful run it ends as done instead if nothing waits for it, because the duplicate may repeat forever.
+-- After a successful run it is cancelled instead if too many jobs wait in that way (is_outcome_needed).
 -- A job with a new payload leaves its work only to a duplicate that would have replaced that payload. One with a replace
 -- key does so after a successful run even if its steps have released the key.
 -- A job that is suspended is due when the first of its steps can continue, or after its wait if that is
@@ -54,12 +54,13 @@ WITH given AS MATERIALIZED (
            CASE WHEN locked.fails THEN '' ELSE given.cause END AS cause,
            CASE WHEN locked.fails
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
+                WHEN ends.is_replaced
+                THEN 'A duplicate continues its work. 100 jobs in a row have left theirs to the next one after rota.Again'
                 ELSE given.reason END AS reason,
            locked.kind, locked.batch_id, locked.started_at, locked.heartbeat_at, locked.leased_by,
            CASE WHEN locked.cancel_asked_at IS NOT NULL THEN 'cancelled'
                 WHEN locked.fails THEN 'failed'
-                WHEN locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces)
-                     AND given.afresh AND NOT :"schema".is_outcome_needed(given.id) THEN 'done'
+                WHEN ends.is_replaced THEN 'cancelled'
                 ELSE 'queued' END AS next_state,
            locked.compensation_epoch = given.epoch
                OR given.afresh AND locked.compensation_epoch > coalesce(locked.again_epoch, 0) AS compensates_now,
@@ -77,7 +78,10 @@ WITH given AS MATERIALIZED (
         WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce($holder::text, o.leased_by)
         FOR UPDATE
-    ) AS locked
+    ) AS locked CROSS JOIN LATERAL (
+        SELECT CASE WHEN locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces) AND given.afresh
+                    THEN NOT :"schema".is_outcome_needed(given.id) END AS is_replaced
+    ) AS ends
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING held
     WHERE j.id BETWEEN held.id AND held.id AND held.next_state <> 'queued'
