@@ -676,7 +676,7 @@ class RetryOutcome(StrEnum):
     NO_SUCH_STEP = "no_such_step"
     """The job lacks the chosen step."""
     NEEDS_CHOICE = "needs_choice"
-    """Its work may have been undone, or it is outdated, and the operator has not chosen what becomes of it."""
+    """Its work may have been undone, it is outdated, or the loser of a race would win. The operator must choose."""
     HELD = "held"
     """Another job holds its uniqueness key."""
     CANCELLED = "cancelled"

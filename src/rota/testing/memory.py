@@ -193,6 +193,8 @@ class Memory:
         retried = self._store.retry(
             job_id_of(job), from_step=from_step, restart=restart, keep_steps=keep_steps, keep_signals=keep_signals
         )
+        if retried.outcome is RetryOutcome.NEEDS_CHOICE and (restart or from_step is not None):
+            raise AssertionError(f"The loser of a race in job {retried.id} would win it at once: pass keep_signals.")
         if retried.outcome is RetryOutcome.NEEDS_CHOICE:
             raise AssertionError(
                 f"Job {retried.id} ran steps after its failure: pass restart, from_step or keep_steps."

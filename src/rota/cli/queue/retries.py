@@ -314,7 +314,7 @@ def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
         _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
     for note in plan.notes:
         _print(note, indent)
-    if plan.outcome is RetryOutcome.NEEDS_CHOICE and not plan.is_outdated:
+    if plan.advises_restart:
         _print(CHOOSE, indent)
     if plan.signals:
         _print(KEEP_SIGNALS, indent)
@@ -343,8 +343,11 @@ def _as_json(result: Retried) -> dict[str, object]:
 
 
 def _describe(result: Retried | RetryPlan) -> str:
-    is_outdated = isinstance(result, RetryPlan) and result.is_outdated
-    doubt = "it is an outdated version" if is_outdated else "its work may have been undone"
+    doubt = "its work may have been undone"
+    if isinstance(result, RetryPlan) and result.late_winners:
+        doubt = "the loser of a race would win it"
+    elif isinstance(result, RetryPlan) and result.is_outdated:
+        doubt = "it is an outdated version"
     holder = "another job" if result.holder is None else f"job {result.holder}"
     return {
         RetryOutcome.QUEUED: "is queued",

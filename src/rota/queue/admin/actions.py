@@ -101,7 +101,8 @@ REFUSALS: Final = {
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
     ActionOutcome.CANCELLED_AGAIN: "The job depends on a job that did not succeed. Retry that job first.",
     ActionOutcome.NEEDS_CHOICE: (
-        "The job's work may have been undone, or a newer job has its key. Check its plan, and retry it by its ID."
+        "The job's work may have been undone, a newer job has its key, or the loser of a race would win it. "
+        "Check its plan, and retry it by its ID."
     ),
 }
 """The outcomes that left the job unchanged, each with its reason."""

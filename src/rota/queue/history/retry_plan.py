@@ -4,7 +4,8 @@ A job that is retried must end as a fresh one would, or its plan must name the d
 failure of a step and has then called other steps, those may have undone its earlier work. A replay in which the step
 succeeds would skip them, and would end as done on results that are untrue. So the operator must choose what becomes of
 the steps. A job that a filter has selected also needs a choice if it is outdated, or if another job may have undone
-its work, because the operator has not looked at it. docs/reference/administration.md has the table of what a job keeps.
+its work, because the operator has not looked at it. A retry is also refused if it would discard the signal that has won
+a race, and let a loser win at once. docs/reference/administration.md has the table of what a job keeps.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set
@@ -54,8 +55,11 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
 
     Attributes:
         steps: At least the first step that is unfinished, failed, abandoned or chosen, and all later ones. Also all
-            waits, the step that was called last, and those that have overlapped an abandoned or chosen step.
+            waits, the calls with and directly after them, the step that was called last, and those that have
+            overlapped an abandoned or chosen step.
         step_count: The number of all its steps.
+        ready: The receives and joins that would end at once if they began again, each with the number of the last spawn
+            whose child it joins, or 0. Only those that are abandoned or began together with a wait are needed.
         sent_after: The steps after which the task has enqueued or sent something, with an empty name for its start.
             Only a retry from a step needs them.
         has_finished_steps: Whether any of its steps is done.
@@ -79,6 +83,7 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     epoch: int = 0
     for_runner: bool = False
     step_count: int = 0
+    ready: dict[str, int] = {}
     sent_after: list[str] = []
     has_finished_steps: bool = False
     steps: list[Step] = []
@@ -127,6 +132,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
         undo_jobs: The jobs that may have undone work which it keeps.
         newer: A newer job whose work it may overwrite.
         is_outdated: Whether it needs a choice because of that job. Only a retry by its ID runs it.
+        late_winners: The losers of a race that would win it at once. The job then needs `keep_signals`.
         notes: Sentences on these and on whatever else makes it differ from a fresh job.
     """
 
@@ -141,8 +147,14 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
     undo_jobs: list[JobId]
     newer: JobId | None
     is_outdated: bool = False
+    late_winners: list[str] = []
     notes: list[str]
     changes: RetryChanges
+
+    @property
+    def advises_restart(self) -> bool:
+        """Whether the job needs a choice because its work may have been undone."""
+        return self.outcome is RetryOutcome.NEEDS_CHOICE and not (self.is_outdated or self.late_winners)
 
 
 def plan_retries(
@@ -213,13 +225,14 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     is_outdated = not is_named and job.newer is not None
     may_be_undone = later or (undo_jobs and not is_named)
     has_choice = choice.keep_steps or choice.clears
+    late_winners = _late_winners(job, steps)
 
     refusals = {
         RetryOutcome.LEASED: job.state is State.LEASED,
         RetryOutcome.RUNNER: job.for_runner and job.state in ENDED,
         RetryOutcome.DONE: job.state is State.DONE,
         RetryOutcome.NO_SUCH_STEP: choice.clears and clears_from is None,
-        RetryOutcome.NEEDS_CHOICE: is_outdated or (may_be_undone and not has_choice),
+        RetryOutcome.NEEDS_CHOICE: is_outdated or late_winners or (may_be_undone and not has_choice),
         RetryOutcome.HELD: job.holder is not None,
         RetryOutcome.BLOCKED: is_dependent and (awaited or (job.joins and not joins)),
         RetryOutcome.CANCELLED: after,
@@ -239,7 +252,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
 
     # Without a choice, the plan names the signals that a restart would discard.
-    advises_restart = outcome is RetryOutcome.NEEDS_CHOICE and not is_outdated
+    advises_restart = outcome is RetryOutcome.NEEDS_CHOICE and not (is_outdated or late_winners)
     clearing = cleared(steps, job.steps, 0, job.joins) if advises_restart else steps
     discarded_signals = [] if choice.keep_signals else _received_signals(job, clearing)
 
@@ -255,11 +268,14 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         undo_jobs=undo_jobs,
         newer=job.newer,
         is_outdated=is_outdated,
+        late_winners=late_winners,
         notes=[],
         changes=changes,
     )
     if outcome in (RetryOutcome.LEASED, RetryOutcome.RUNNER, RetryOutcome.DONE, RetryOutcome.NO_SUCH_STEP):
         return plan
+    if late_winners:
+        return structs.replace(plan, notes=[_late_winners_note(late_winners)])
     step_notes = _step_notes(job, steps) if continues or choice.from_step is not None else ()
     notes = [*step_notes]
     if choice.from_step is not None:
@@ -292,6 +308,28 @@ def _removed_signals(job: RetryFacts, steps: StepChanges) -> list[str]:
     return [step.name for step in waits if step.state is StepState.DONE]
 
 
+def _late_winners(job: RetryFacts, steps: StepChanges) -> list[str]:
+    """Returns the calls that have lost to a signal which the retry discards, and whose outcome has come since.
+
+    Their messages cannot be discarded too, because the task may expect them as its next input.
+    """
+    if steps.clears_from is None or steps.keeps_signals:
+        return []
+    ready = {name for name, last_spawn in job.ready.items() if last_spawn < max(steps.clears_from, 1)}
+    ready.update(set(steps.restored) - {step.name for step in removed(steps, job.steps)})
+    discarded = set(_received_signals(job, steps))
+    signals = [step for step in job.steps if step.name in discarded]
+    return [step.name for step in Races(job.steps, job.joins).losers_to(signals, job.steps) if step.name in ready]
+
+
+def _late_winners_note(names: Sequence[str]) -> str:
+    return (
+        f"The retry would discard the signal that has won a race, and {listed('step', names)} would win at once with "
+        "a late message or result. To keep the decision, keep the signals or retry from a step after the race. For a "
+        "new decision, enqueue a new job."
+    )
+
+
 def _repeat_notes(job: RetryFacts, steps: StepChanges, from_step: str) -> Iterator[str]:
     """Names all that runs again. The order of the calls does not tell the user that, if the task has branches."""
     gone = removed(steps, job.steps)
@@ -316,10 +354,6 @@ def _race_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
     races = Races(job.steps, job.joins)
     if winners := [step.name for step in races.winners_over(gone) if step.name not in again]:
         yield f"Any race that {listed('step', winners)} has won stays decided, unless you retry from there."
-    has_head_start = {step.name for step in gone if step.type in (StepType.RECEIVE, StepType.JOIN)}
-    has_head_start.update(set(steps.restored) - again)
-    if losers := [step.name for step in job.steps if step.name in has_head_start and races.has_lost(step)]:
-        yield f"The task had cancelled {listed('step', losers)}, which may win at once with a late result or message."
 
 
 def _step_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
@@ -350,8 +384,7 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
         yield f"Its failure has enqueued {listed('job', plan.undo_jobs)}, which may undo its work."
     if plan.signals:
         names = _all_listed("signal", plan.signals)
-        advises_restart = plan.outcome is RetryOutcome.NEEDS_CHOICE and not plan.is_outdated
-        subject = "A restart would discard" if advises_restart else "It discards"
+        subject = "A restart would discard" if plan.advises_restart else "It discards"
         yield f"{subject} {names}, which the job must then receive again."
     steps = plan.changes.steps or StepChanges()
     if late := [name for name in _removed_signals(job, steps) if name in steps.lost_waits]:

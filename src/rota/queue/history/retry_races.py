@@ -47,6 +47,13 @@ class Races:
         rivals = [step for step in steps if step.type not in WITH_EFFECT and step.after_turn in won_at]
         return [step for step in rivals if self._has_call_between(won_at[step.after_turn], _turn(step))]
 
+    def losers_to(self, winners: Sequence[Step], steps: Sequence[Step]) -> list[Step]:
+        """Returns the calls that the task has abandoned or passed over after one of these outcomes."""
+        names = {winner.name for winner in winners}
+        passed_over = {step.name for step in self.passed_over(steps, winners)}
+        abandoned = {step.name for step in steps if any(one.name in names for one in self.winners_over([step]))}
+        return [step for step in steps if step.name in passed_over or step.name in abandoned]
+
     def _last_outcome_during(self, step: Step) -> Step | None:
         before = bisect_left(self._outcomes, step.turn or 0, key=lambda outcome: outcome.turn or 0)
         if before and _turn(self._outcomes[before - 1]) > (step.after_turn or 0):

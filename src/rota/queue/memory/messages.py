@@ -146,6 +146,14 @@ class Mailbox:
             steps[step], state=StepState.WAITING, result=None, ended_at=None, message_number=None
         )
 
+    def would_end(self, step: Step, steps: dict[str, Step]) -> bool:
+        """Returns whether a receive's topic has a message that is unread, or that it or a later receive has taken."""
+        if step.name not in self._receivers:
+            return False
+        later = [one for name, one in self._receivers.items() if (steps[name].number or 0) >= (step.number or 0)]
+        messages = [*self.unread, *(one.taken for one in later if one.taken is not None)]
+        return any(message.name == self._receivers[step.name].topic for message in messages)
+
     def forget(self, step: str) -> None:
         """Records that a step is deleted."""
         self._receivers.pop(step, None)

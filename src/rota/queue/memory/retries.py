@@ -29,7 +29,7 @@ from rota.queue.memory.leases import MemoryLeases
 from rota.queue.memory.recorded_calls import MemoryRecordedCalls
 from rota.queue.memory.rows import LastRun, MemoryRows
 from rota.queue.memory.steps import MemorySteps
-from rota.queue.steps import StepState
+from rota.queue.steps import Step, StepState, StepType
 
 
 class MemoryRetries:
@@ -148,6 +148,7 @@ class MemoryRetries:
             run_after=row.run_after,
             epoch=row.lease_epoch,
             step_count=len(steps),
+            ready=self._ready(row.id, steps),
             sent_after=self._calls.preceding_steps(row.id),
             has_finished_steps=has_finished_steps,
             steps=steps,
@@ -163,6 +164,19 @@ class MemoryRetries:
             after=self._dependencies.cancelling(row.id),
             joins=joins,
         )
+
+    def _ready(self, job_id: JobId, steps: Sequence[Step]) -> dict[str, int]:
+        by_name = {step.name: step for step in steps}
+        spawns = {step.child_id: step.number or 0 for step in steps if step.child_id and step.result is None}
+        ready = {}
+        for step in steps:
+            if step.type is StepType.RECEIVE and self._steps.mailbox(job_id).would_end(step, by_name):
+                ready[step.name] = 0
+            elif step.type is StepType.JOIN:
+                jobs = self._steps.dependencies(job_id, step.name)
+                if all(one.state is not None for one in jobs):
+                    ready[step.name] = max((spawns.get(one.id, 0) for one in jobs), default=0)
+        return ready
 
     def _has_failed(self, job_id: JobId) -> bool:
         row = self._rows.find(job_id)

@@ -58,10 +58,13 @@ def test_a_winner_with_an_effect_is_not_repeated_for_its_loser():
 
 
 @pytest.mark.parametrize(("type", "state"), [("receive", "waiting"), ("join", "done"), ("step", "done")])
-def test_the_plan_names_a_loser_that_may_win_at_once(type, state):
+def test_a_retry_is_refused_if_a_loser_would_win_at_once(type, state):
     loser = step("approve", 1, state, type=type, abandoned=True, turn=2)
-    notes = plan(facts(loser, REJECT), from_step="reject").notes
-    assert "The task had cancelled step 'approve', which may win at once with a late result or message." in notes
+    job = facts(loser, REJECT, ready={} if type == "step" else {"approve": 0})
+    refused = plan(job, from_step="reject")
+    assert (refused.outcome, refused.late_winners, refused.signals) == ("needs_choice", ["approve"], ["reject"])
+    assert plan(job, from_step="reject", keep_signals=True).outcome == "queued"
+    assert plan(job, restart=True).outcome == ("queued" if type == "step" else "needs_choice")
 
 
 def test_the_plan_names_each_step_that_it_repeats():

@@ -26,7 +26,7 @@ async def plan_values(call: Call, job_id: JobId, *, dependents_max: int) -> dict
     dependents = await read_dependents(call.database, [job_id], tenant=call.user.tenant, limit=dependents_max)
     plan = (await preview(call.database, [job_id])).get(job_id)
     # What the dependents can do does not depend on the user's choice.
-    others = await preview(call.database, [job_id], RESTART, dependents=dependents)
+    others = await preview(call.database, [job_id], structs.replace(RESTART, keep_signals=True), dependents=dependents)
     return {"plan": plan, "dependents": [one for one in others.values() if one.id != job_id], "listed": listed}
 
 

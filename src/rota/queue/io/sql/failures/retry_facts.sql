@@ -35,6 +35,21 @@ SELECT CAST(json_strip_nulls(json_build_object(
                    WHERE d.job_id = e.id AND d.cancels AND d.state <> 'done'),
     'joins', joins.jobs,
     'has_finished_steps', bounds.has_finished_steps, 'step_count', bounds.step_count,
+    'ready', (
+        SELECT json_object_agg(s.name, coalesce((
+            SELECT max(spawn.number) FROM :"schema".dependencies AS d
+            JOIN :"schema".steps AS spawn ON spawn.job_id = e.id AND spawn.child_id = d.awaited_id AND spawn.result IS NULL
+            WHERE s.type = 'join' AND d.job_id = e.id AND d.step = s.name), 0))
+        FROM :"schema".steps AS s
+        WHERE s.job_id = e.id AND bounds.wait_turns IS NOT NULL AND (s.abandoned OR s.after_turn = ANY (bounds.wait_turns))
+          AND CASE s.type
+              WHEN 'join' THEN NOT EXISTS (SELECT FROM :"schema".dependencies AS d
+                                           WHERE d.job_id = e.id AND d.step = s.name AND d.state IS NULL)
+              WHEN 'receive' THEN EXISTS (SELECT FROM :"schema".messages AS m
+                                          WHERE m.job_id = e.id AND m.name = s.topic AND m.value IS NOT NULL)
+                               OR EXISTS (SELECT FROM :"schema".steps AS later
+                                          WHERE later.job_id = e.id AND later.topic = s.topic AND later.number >= s.number
+                                            AND later.message_number IS NOT NULL) END),
     'sent_after', ARRAY(SELECT DISTINCT c.after_step FROM :"schema".recorded_calls AS c
                         WHERE c.job_id = e.id AND c.reply IS NOT NULL AND CAST($2 AS text) IS NOT NULL),
     'steps', ARRAY(
@@ -44,6 +59,7 @@ SELECT CAST(json_strip_nulls(json_build_object(
             FROM :"schema".steps AS s
             WHERE s.job_id = e.id AND s.number IS NOT NULL
               AND (s.number >= bounds.first_number OR s.type = 'wait' OR s.after_turn = bounds.last_after_turn
+                   OR s.after_turn = ANY (bounds.wait_turns)
                    OR s.turn > bounds.first_after_turn OR s.turn IS NULL AND s.after_turn >= bounds.first_after_turn)
             ORDER BY s.number) AS step)
 )) AS text) AS facts
@@ -69,6 +85,8 @@ CROSS JOIN LATERAL (
 CROSS JOIN LATERAL (
     SELECT count(*) AS step_count, count(*) FILTER (WHERE s.state = 'done') > 0 AS has_finished_steps,
            max(s.after_turn) AS last_after_turn,
+           -- A call after one of these turns began together with a wait, or directly after its signal.
+           array_agg(s.after_turn) FILTER (WHERE s.type = 'wait') || array_agg(s.turn) FILTER (WHERE s.type = 'wait') AS wait_turns,
            min(s.after_turn) FILTER (WHERE s.abandoned OR s.name = CAST($2 AS text)) AS first_after_turn,
            min(s.number) FILTER (WHERE s.state IN ('failed', 'waiting', 'cancelled') OR s.abandoned OR s.name = CAST($2 AS text)
                                     OR joins.jobs -> s.name IS NOT NULL) AS first_number

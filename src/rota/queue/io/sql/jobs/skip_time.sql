@@ -1,5 +1,5 @@
 -- Brings the due times of queued jobs and of their steps forward, for rota.testing. A job that waits without a timeout
--- keeps waiting. Messages and signals that the job has yet to receive move too, so that they stay in time.
+-- keeps waiting. Its messages and signals move too, so that they stay in time and keep their order in a retry.
 -- Parameters: $1 kinds text[], $2 seconds float8.
 -- Rows: none.
 -- Locks: the jobs with those steps and messages.
@@ -18,7 +18,7 @@ WITH moved AS (
     FROM moved WHERE m.job_id = moved.id AND m.value IS NOT NULL
 ), signalled AS (
     UPDATE :"schema".steps AS s SET ended_at = s.ended_at - make_interval(secs => $2)
-    FROM moved WHERE s.job_id = moved.id AND s.type = 'wait' AND s.state = 'done' AND s.turn IS NULL
+    FROM moved WHERE s.job_id = moved.id AND s.type IN ('wait', 'receive') AND s.state = 'done'
 )
 UPDATE :"schema".steps AS s
 SET due_at = s.due_at - make_interval(secs => $2), timeout_at = s.timeout_at - make_interval(secs => $2)
