@@ -108,10 +108,26 @@ async def test_the_children_of_a_compensation_are_cancelled_only_by_force(queue)
     work = (await write(queue, Spawn(lease, "work", 1, NewJob("child")))).child_id
     assert await queue.cancel(job_id, children=True) == {job_id: State.LEASED, work: State.CANCELLED}
     queue.advance(1)
-    refund = (await write(queue, Spawn(lease, "refund", 2, NewJob("child")))).child_id
+    assert await queue.states([await queue.add(parent_id=job_id)]) == [State.CANCELLED]
+    await write(queue, Interrupt(lease, "pause", 2, StepType.SLEEP, "Why"))
+    queue.advance(1)
+    refund = (await write(queue, Spawn(lease, "refund", 3, NewJob("child")))).child_id
+    assert await queue.states([refund]) == [State.QUEUED]
     assert await queue.cancel(job_id, children=True) == {job_id: State.LEASED}
     assert (await queue.cancel(job_id, children=True, force=True))[refund] is State.CANCELLED
     assert await queue.states([await queue.add(parent_id=job_id)]) == [State.CANCELLED]
+
+
+async def test_a_second_cancellation_finds_the_children_from_before_the_compensation(queue):
+    job_id = (lease := await compensating(queue)).job_id
+    await queue.cancel(job_id)
+    queue.advance(1)
+    work = await queue.add(parent_id=job_id)
+    queue.advance(1)
+    await write(queue, Interrupt(lease, "pause", 1, StepType.SLEEP, "Why"))
+    queue.advance(1)
+    await queue.add(parent_id=job_id)
+    assert await queue.cancel(job_id, children=True) == {job_id: State.LEASED, work: State.CANCELLED}
 
 
 async def test_only_new_and_waiting_steps_are_recorded_as_cancelled(queue):

@@ -51,6 +51,27 @@ BEGIN
 END
 $$;
 
+-- Returns since when the new children of a cancelled job are part of its compensation, or null if they are not yet.
+-- That begins when a step raises JobCancelled. A task that handles another error may never get that, so its request counts.
+CREATE FUNCTION :"schema".compensating_since(of_job uuid) RETURNS timestamptz
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    job record;
+BEGIN
+    SELECT o.compensation_asked_at, o.handles_error INTO job FROM :"schema".open_jobs AS o WHERE o.id = of_job;
+    IF job.compensation_asked_at IS NULL OR job.handles_error IS NOT FALSE THEN
+        RETURN job.compensation_asked_at;
+    END IF;
+    IF (SELECT s.state FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.ended_at IS NOT NULL AND s.number IS NOT NULL
+        ORDER BY s.number DESC LIMIT 1) = 'failed' THEN
+        RETURN job.compensation_asked_at;
+    END IF;
+    RETURN (SELECT min(s.ended_at) FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.state = 'cancelled');
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".compensating_since TO PUBLIC;
+
 -- Cancels a new child before any worker can see it. It spares a compensation and the parent's on_failure job.
 CREATE FUNCTION :"schema".cancel_late_child() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -64,7 +85,7 @@ BEGIN
         RETURN NULL;
     END IF;
     IF EXISTS (SELECT FROM :"schema".open_jobs AS o
-               WHERE o.id = NEW.parent_id AND o.compensation_asked_at IS NOT NULL AND o.cancel_asked_at IS NULL)
+               WHERE o.id = NEW.parent_id AND o.cancel_asked_at IS NULL AND :"schema".compensating_since(o.id) IS NOT NULL)
        OR EXISTS (SELECT FROM :"schema".tries AS t WHERE t.job_id = NEW.parent_id AND NEW.id = ANY (t.undo_jobs)) THEN
         RETURN NULL;
     END IF;

@@ -89,6 +89,7 @@ CREATE TABLE :"schema".open_jobs (
     again_progress        jsonb,
     serial_key            text COLLATE "C",
     serial_turn           boolean,
+    handles_error         boolean,
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -216,6 +217,7 @@ CREATE INDEX open_jobs_batch ON :"schema".open_jobs (batch_id) WHERE batch_id IS
 --   received_notes             payload_notes with a snapshot of what the task has received, until rota.Again.
 --   compensates                A task with compensate=True has made a step call. Null: no.
 --   compensation_asked_at, compensation_epoch, compensation_reason: the first cancellation of such a job.
+--   handles_error              Its latest step call cleans up after another error than that. Null: not known.
 
 -- ## Celery and other adapters (celery.sql)
 --   execution_id               The ID that the other framework has given the job. For a runner job, its execution.

@@ -23,7 +23,7 @@ ONLY_OPEN = {
     "lease_until", "cancel_asked_at", "counted", "awaited", "own_run_after", "crashes", "solo_crashes", "solo_epoch",
     "lease_generation", "released_as", "released_epoch", "expires_at", "key_stage", "parked_at", "has_turn",
     "once_epoch", "start_claim", "prefetch_epoch", "interrupted_epoch", "grace_until", "placed_epoch",
-    "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason",
+    "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason", "handles_error",
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
     "redeliveries", "needs", "serial_turn",
 }  # fmt: skip

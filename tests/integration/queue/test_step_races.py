@@ -305,7 +305,7 @@ async def test_a_wake_up_that_waits_for_the_suspension_wakes_the_job(scene):
 
 async def test_a_cancel_that_waits_for_the_first_step_call_asks_for_compensation(scene):
     worker = await scene.connect("READ COMMITTED")
-    await worker.fetch(queue_sql("compensation_request.sql", "rota"), scene.id, scene.lease.epoch, None)
+    await worker.fetch(queue_sql("compensation_request.sql", "rota"), scene.id, scene.lease.epoch, None, False)
     cancelling = await scene.blocked(scene.store.cancel([scene.id], reason="Not wanted"))
     await worker.execute("COMMIT")
     await cancelling

@@ -335,9 +335,9 @@ class SqlSteps:
         )
         return _in_order({row[0] - 1: row for row in rows}, len(writes))
 
-    async def compensation_request(self, lease: Lease) -> str | None:
+    async def compensation_request(self, lease: Lease, *, handles_error: bool = False) -> str | None:
         """Records that a running job compensates, and returns the reason if it has been cancelled."""
-        rows = await self._sql.fetch("compensation_request.sql", lease.job_id, lease.epoch, self._holder)
+        rows = await self._sql.fetch("compensation_request.sql", lease.job_id, lease.epoch, self._holder, handles_error)
         return rows[0]["reason"] if rows else None
 
     async def give_up_key(self, lease: Lease) -> None:

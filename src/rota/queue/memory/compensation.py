@@ -10,7 +10,7 @@ class CompensationRequest(Struct, frozen=True):
 
     Attributes:
         epoch: The job's lease epoch at that time.
-        children: Its children at that time. A clock that stands still cannot tell them from later ones.
+        children: Its children from before the compensation. A clock that stands still cannot tell them from later ones.
     """
 
     reason: str

@@ -4,6 +4,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
 
+from msgspec import structs
+
 from rota.model.ids import JobId
 from rota.queue.history.tries import Try
 from rota.queue.job import ENDED, Answer, JobRow, State
@@ -98,10 +100,15 @@ class MemoryJobs:
     def _cancel_late_child(self, job_id: JobId, at: datetime) -> None:
         """Cancels a new job whose parent was cancelled with its children, like the trigger of this name."""
         row = self._rows.open.get(job_id)
-        if row is None or row.parent_id is None or row.parent_id not in self._rows.cancelled_parents:
+        if row is None or row.parent_id is None:
             return
-        parent = self._rows.open.get(row.parent_id)
-        if parent is not None and parent.compensation_asked_at is not None and parent.cancel_asked_at is None:
+        requests = self._rows.compensation_requests
+        if (request := requests.get(row.parent_id)) is not None:
+            if not self._steps.has_begun_compensation(row.parent_id):
+                requests[row.parent_id] = structs.replace(request, children=request.children | {job_id})
+            elif self._rows.open[row.parent_id].cancel_asked_at is None:
+                return
+        if row.parent_id not in self._rows.cancelled_parents:
             return
         reason = self._rows.cancelled_parents[job_id] = self._rows.cancelled_parents[row.parent_id]
         self._batches.end_job(row, State.CANCELLED, at, last_error=reason)

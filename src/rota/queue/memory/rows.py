@@ -44,6 +44,7 @@ class MemoryRows:
         counted: The jobs whose last claim counts towards a fleet or tenant limit.
         crashes: The crash records of the open jobs.
         compensating: The jobs that compensate after a cancellation.
+        handling_errors: Those whose latest step call cleans up after another error.
         compensation_requests: The cancellations of those that are open.
         cancelled_parents: The jobs that were cancelled with their children, each with the reason.
         turns: The jobs that hold their order key.
@@ -74,6 +75,7 @@ class MemoryRows:
         self.counted: set[JobId] = set()
         self.crashes: defaultdict[JobId, CrashRecord] = defaultdict(CrashRecord)
         self.compensating: set[JobId] = set()
+        self.handling_errors: set[JobId] = set()
         self.compensation_requests: dict[JobId, CompensationRequest] = {}
         self.cancelled_parents: dict[JobId, str] = {}
         self.turns: set[JobId] = set()
@@ -160,6 +162,7 @@ class MemoryRows:
         self.expires_s.pop(job_id, None)
         self.last_enqueues.pop(job_id, None)
         self.compensation_requests.pop(job_id, None)
+        self.handling_errors.discard(job_id)
         self._again_epochs.pop(job_id, None)
         self.crashes.pop(job_id, None)
         self.counted.discard(job_id)  # If it is retried, no claim has counted it yet.

@@ -297,7 +297,7 @@ class MemorySteps:
         for name in names:
             self._steps[job_id].pop(name, None)
 
-    def compensation_request(self, lease: Lease) -> str | None:
+    def compensation_request(self, lease: Lease, *, handles_error: bool = False) -> str | None:
         """Records that a running job compensates, and returns the reason if it has been cancelled."""
         rows = self._rows
         row = rows.leased(lease)
@@ -310,7 +310,17 @@ class MemorySteps:
             if row.dedupe_scope is Scope.QUEUED:
                 rows.write(row, dedupe_key=None, dedupe_scope=None)
         request = rows.compensation_requests.get(row.id)
+        if handles_error:
+            rows.handling_errors.add(row.id)
+        elif request is None:
+            rows.handling_errors.discard(row.id)
         return None if request is None else request.reason
+
+    def has_begun_compensation(self, job_id: JobId) -> bool:
+        """Returns whether a cancelled job's new children undo its work, like the SQL function `compensating_since`."""
+        states = [step.state for step in self.load(job_id, signals=False).steps if step.ended_at is not None]
+        handles_error = job_id in self._rows.handling_errors or states[-1:] == [StepState.FAILED]
+        return handles_error or StepState.CANCELLED in states
 
     def signal(
         self,

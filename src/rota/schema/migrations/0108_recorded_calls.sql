@@ -8,7 +8,10 @@ CREATE TABLE :"schema".recorded_calls (
     after_step text COLLATE "C" NOT NULL,  -- empty before the first step
     digest     text COLLATE "C" NOT NULL,  -- of the arguments
     reply      text,  -- JSON. Null if the call has failed.
-    proof      uuid,  -- the call counts only if this job exists, because it may have been rolled back
+    proof      uuid,  -- the call counts only if this job or event exists, because it may have been rolled back
     CONSTRAINT recorded_calls_pkey PRIMARY KEY (job_id, after_step, position, digest)
 );
 CREATE INDEX recorded_calls_digest ON :"schema".recorded_calls (job_id, after_step, digest, epoch);
+
+-- Tells the children of a compensation from those of a job's ordinary work.
+ALTER TABLE :"schema".open_jobs ADD COLUMN handles_error boolean;

@@ -40,6 +40,9 @@ class Compensation:
         self._reason: str | None = None
         self._exempt: set[str] = set()
         """The calls that clean up, and so never raise the cancellation."""
+        self._after_errors: set[str] = set()
+        """Those of them that clean up after another error."""
+        self._has_reported_error = False
         self._started: set[str] = set()
         """The calls in progress that have started their function before the request."""
         self._queries = self._answered = 0
@@ -47,8 +50,11 @@ class Compensation:
 
     def add(self, name: str) -> None:
         """Records that the handler makes a call. The caller must be on the handler's stack."""
-        if self._branches.cancelled is not None or _is_handling_error():
+        if self._branches.cancelled is not None:
             self._exempt.add(name)
+        elif _is_handling_error():
+            self._exempt.add(name)
+            self._after_errors.add(name)
 
     async def advance(self, call: Call, replay: Replay, advance: Callable[[Call, Replay], Awaitable[Step]]) -> Step:
         """Returns the step of a call once it has ended, by `advance` or because the job is cancelled."""
@@ -78,7 +84,10 @@ class Compensation:
             and replay.position.has_steps_ahead(call.name, is_branch=False)
         )
         if call.is_timeout or call.name in self._exempt or is_inserted:
-            if not self._answered:
+            if call.name in self._after_errors and not self._has_reported_error:
+                # The store must know that, so that it spares the children of this call.
+                await self._query(blocking=call.blocking)
+            elif not self._answered:
                 # The query also records that the job compensates.
                 await self._request(blocking=call.blocking)
             return None
@@ -114,8 +123,12 @@ class Compensation:
 
     async def _query(self, *, blocking: bool) -> None:
         number = self._queries = self._queries + 1
-        if (reason := await self._services.compensation_request(blocking=blocking)) is not None:
+        with self._branches.scheduler.lock:
+            handles_error = not self._after_errors.isdisjoint(self._branches.scheduler.calls)
+        reason = await self._services.compensation_request(handles_error=handles_error, blocking=blocking)
+        if reason is not None:
             self._reason = reason or "no reason was given"
+        self._has_reported_error = handles_error
         self._answered = number
 
     def _has_running_steps(self) -> bool:

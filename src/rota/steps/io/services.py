@@ -62,8 +62,8 @@ class StepServices(Protocol):
         """Stores a result on the handler's connection, which is in a transaction."""
         ...
 
-    def compensation_request(self, *, blocking: bool) -> Awaitable[str | None]:
-        """Records that the job compensates, and returns the reason if it has been cancelled."""
+    def compensation_request(self, *, handles_error: bool, blocking: bool) -> Awaitable[str | None]:
+        """Records that the job compensates and whether it handles an error. Returns why it was cancelled, if it was."""
         ...
 
     def give_up_key(self, *, blocking: bool) -> Awaitable[None]:

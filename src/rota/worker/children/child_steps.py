@@ -51,6 +51,8 @@ class AwaitItems(Struct, frozen=True, tag=True):
 class CancelReason(Struct, frozen=True, tag=True):
     """Asks why a job that compensates was cancelled, if it was."""
 
+    handles_error: bool = False
+
 
 class PauseTimeout(Struct, frozen=True, tag=True):
     """Asks the worker to stop its clock of the job's timeout, or to let it continue."""

@@ -66,9 +66,9 @@ class ChildSteps(HostedSteps):
         """Applies the kind's retry options."""
         return (await self._ask(KindBackoff(tries, ancestries), blocking=blocking)).backoff_s
 
-    async def compensation_request(self, *, blocking: bool) -> str | None:
+    async def compensation_request(self, *, handles_error: bool, blocking: bool) -> str | None:
         """Returns why the job was cancelled, if it was."""
-        return (await self._ask(CancelReason(), blocking=blocking)).cancel_reason
+        return (await self._ask(CancelReason(handles_error), blocking=blocking)).cancel_reason
 
     async def give_up_key(self, *, blocking: bool) -> None:
         """Removes the job's queued-scope key."""

@@ -1,5 +1,5 @@
 -- Finds the descendants of these jobs, whether they are open or have ended.
--- The children that a job has added since it was asked to compensate are part of its compensation, and are left out.
+-- The children that a job has added since its compensation began are left out.
 -- Parameters: $1 ids uuid[], $2 include those children boolean.
 -- Rows: id and is_open of each descendant. The given jobs are included, as not open.
 -- Locks: none.
@@ -14,6 +14,7 @@ WITH RECURSIVE family(id, open) AS (
         SELECT e.id, e.created_at, false FROM :"schema".ended_jobs AS e WHERE e.parent_id = family.id
     ) AS child
     WHERE $2::boolean OR (child.created_at > (
-        SELECT parent.compensation_asked_at FROM :"schema".open_jobs AS parent WHERE parent.id = family.id)) IS NOT TRUE
+        SELECT :"schema".compensating_since(parent.id) FROM :"schema".open_jobs AS parent
+        WHERE parent.id = family.id AND parent.compensation_asked_at IS NOT NULL)) IS NOT TRUE
 )
 SELECT family.id, family.open AS is_open FROM family

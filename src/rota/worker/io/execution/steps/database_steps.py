@@ -126,10 +126,12 @@ class WorkerSteps(HostedSteps):
         """Returns the jobs of a join."""
         return await self._read(lambda: self._shared.store.steps.dependencies(self.job.id, name), blocking=blocking)
 
-    async def compensation_request(self, *, blocking: bool) -> str | None:
+    async def compensation_request(self, *, handles_error: bool, blocking: bool) -> str | None:
         """Returns why the job was cancelled, if it was."""
         steps = self._shared.store.steps
-        return await self._read(lambda: steps.compensation_request(self.job.lease), blocking=blocking)
+        return await self._read(
+            lambda: steps.compensation_request(self.job.lease, handles_error=handles_error), blocking=blocking
+        )
 
     async def give_up_key(self, *, blocking: bool) -> None:
         """Removes the job's queued-scope key."""
@@ -280,8 +282,9 @@ class WorkerSteps(HostedSteps):
                     replies = [StepReply(number, uncommitted=await self.check_transactions(names, blocking=False))]
                 case AwaitItems():
                     replies = [StepReply(number, rejected=await self.host.await_items(blocking=False))]
-                case CancelReason():
-                    replies = [StepReply(number, cancel_reason=await self.compensation_request(blocking=False))]
+                case CancelReason(handles_error):
+                    reason = await self.compensation_request(handles_error=handles_error, blocking=False)
+                    replies = [StepReply(number, cancel_reason=reason)]
                 case PauseTimeout(paused):
                     self.hold_timeout(paused=paused)
                     replies = [StepReply(number)]

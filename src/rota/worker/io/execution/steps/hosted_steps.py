@@ -203,7 +203,7 @@ class LocalStore(Protocol):
         """Stores writes."""
         ...
 
-    def compensation_request(self, lease: Lease) -> str | None:
+    def compensation_request(self, lease: Lease, *, handles_error: bool = False) -> str | None:
         """Records that a job compensates, and returns the reason if it has been cancelled."""
         ...
 
@@ -249,9 +249,9 @@ class LocalSteps(HostedSteps):
         """Stores a result at once, whatever becomes of the transaction."""
         return self._store.write([write])[0]
 
-    async def compensation_request(self, *, blocking: bool) -> str | None:
+    async def compensation_request(self, *, handles_error: bool, blocking: bool) -> str | None:
         """Returns why the job was cancelled, if it was."""
-        return self._store.compensation_request(self.job.lease)
+        return self._store.compensation_request(self.job.lease, handles_error=handles_error)
 
     async def give_up_key(self, *, blocking: bool) -> None:
         """Does nothing: a write in memory removes the key, and holds no lock."""

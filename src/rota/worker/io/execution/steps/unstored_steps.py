@@ -29,7 +29,7 @@ class _NoStore:
             return Step(write.name, write.called, StepState.WAITING, write.number)
         return Rejected("the task was called directly, so it has no job. Enqueue it, or run it with rota.testing")
 
-    def compensation_request(self, lease: Lease) -> None:
+    def compensation_request(self, lease: Lease, *, handles_error: bool = False) -> None:
         return None
 
     def replace_notes(self, lease: Lease, name: str | None, notes: str) -> None:
