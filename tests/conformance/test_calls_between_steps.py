@@ -83,6 +83,26 @@ async def test_every_way_to_enqueue_adds_its_jobs_once(program):
     assert sorted(program.mails) == sorted(once + twice * 2)
 
 
+async def test_a_webhook_event_is_emitted_once(program):
+    app, seen = program.app, []
+
+    @app.job(max_tries=1)
+    async def coroutine(ctx):
+        for number in range(2):
+            seen.append(await app.webhooks.emit("order.paid", {"order": number}))
+            await ctx.sleep(f"pause-{number}", 3600)
+
+    @app.job(max_tries=1)
+    def plain(ctx):
+        for number in range(2):
+            seen.append(app.sync.webhooks.emit("order.paid"))
+            ctx.sleep(f"pause-{number}", 3600)
+
+    assert [(job.state, job.error) for job in await program.run(coroutine, plain)] == [("done", None)] * 2
+    assert len(seen) > len({emitted.id for emitted in seen}) == 4
+    assert program.memory is None or len(program.memory.events) == 4
+
+
 async def test_only_a_replay_with_a_different_call_fails(program, monkeypatch):
     app, mail, runs = program.app, program.mail, itertools.count()
     monkeypatch.setattr(queue_calls, "EARLY_BYTES_MAX", 1000)

@@ -10,7 +10,7 @@ retry, is therefore followed by new calls, in whichever database their records a
 
 import hashlib
 import json
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, Literal
 from uuid import UUID
 
@@ -42,7 +42,17 @@ class Send(Struct, frozen=True):
     args: tuple[str | None, ...]
 
 
-Request = Enqueue | Send
+class Emit(Struct, frozen=True):
+    """Emits a webhook event, whose `data` is JSON text. `make` and `make_sync` do that on a connection or on None."""
+
+    type: str
+    data: str
+    tenant: str | None
+    make: Callable[[Any], Awaitable[Reply]]
+    make_sync: Callable[[Any], Reply] | None = None
+
+
+Request = Enqueue | Send | Emit
 
 
 class Reply(Struct, frozen=True):
@@ -51,13 +61,16 @@ class Reply(Struct, frozen=True):
     Attributes:
         jobs, batch_id: Those of an `Enqueue`.
         was_sent: That of a `Send`.
-        proof: A job that the request has added in a transaction which is not known to have committed.
+        event_id, deliveries: Those of an `Emit`.
+        proof: A job or an event that the request has added in a transaction which is not known to have committed.
     """
 
     jobs: Sequence[Enqueued] = ()
     batch_id: BatchId | None = None
     was_sent: bool = False
-    proof: JobId | None = None
+    event_id: UUID | None = None
+    deliveries: int = 0
+    proof: UUID | None = None
 
 
 class RecordedCall(Struct, frozen=True):
@@ -89,6 +102,8 @@ def digest_of(request: Request) -> str:
         parts = [request.method, request.job_id, *request.args]
         if request.method != "end_sleeps":
             parts[3] = json.loads(parts[3])
+    elif isinstance(request, Emit):
+        parts = ["emit", request.type, json.loads(request.data), request.tenant]
     else:
         parts = [request.method, [_work_of(job) for job in request.jobs], request.then and _work_of(request.then)]
     return hashlib.sha256(json.dumps(parts, sort_keys=True, default=str).encode()).hexdigest()[:32]
@@ -103,6 +118,8 @@ def has_keys(request: Request) -> bool:
     """Returns whether keys decide what a request repeats. Its other arguments may then differ in a replay."""
     if isinstance(request, Send):
         return request.method == "signal" or (request.method == "send" and request.args[-1] is not None)
+    if isinstance(request, Emit):
+        return False
     return request.then is None and all(job.dedupe is not None for job in request.jobs)
 
 
@@ -110,22 +127,28 @@ def size_of(request: Request) -> int:
     """Returns about how many bytes of memory a request and its reply take."""
     if isinstance(request, Send):
         return _JOB_BYTES + sum([len(text or "") for text in request.args])
+    if isinstance(request, Emit):
+        return _JOB_BYTES + len(request.data)
     return _JOB_BYTES * (len(request.jobs) + 1) + sum([len(job.payload) for job in request.jobs])
 
 
-def for_later_record(request: Request, reply: Reply, *, has_conn: bool, may_join: bool) -> Reply | None:
+def for_later_record(request: Request, reply: Reply, *, is_uncommitted: bool, may_join: bool) -> Reply | None:
     """Returns the reply with its proof, if it needs one. Returns None if nothing can show that it has committed.
 
     Args:
         request: The request.
         reply: Its reply.
-        has_conn: Whether it was made on the task's connection.
+        is_uncommitted: Whether it was made on the task's connection, whose transaction is still open.
         may_join: Whether it may have joined a framework's transaction. A `Send` does so only together with its job.
     """
-    if not (has_conn or may_join):
+    if not (is_uncommitted or may_join):
         return reply
+    proof: UUID | None
     if isinstance(request, Send):
-        proof = None if has_conn else request.job_id
+        proof = None if is_uncommitted else request.job_id
+    elif isinstance(request, Emit):
+        # An event without deliveries is not stored, so it does no harm to repeat it.
+        proof = reply.event_id if reply.deliveries else None
     else:
         proof = next((job.id for job in reply.jobs if job.created), None)
     return None if proof is None else structs.replace(reply, proof=proof)
@@ -135,32 +158,38 @@ def postponed(request: Request) -> Reply:
     """Returns the reply to a request that is left to a later run."""
     if isinstance(request, Send):
         return Reply()
+    if isinstance(request, Emit):
+        return Reply(event_id=_NO_ID)
     return Reply([Enqueued(JobId(_NO_ID), created=False)] * len(request.jobs), BatchId(_NO_ID))
 
 
 def encode_reply(reply: Reply) -> str:
     """Returns the JSON text that is stored."""
     jobs = [(job.id, job.created) for job in reply.jobs]
-    return json.dumps([jobs, reply.batch_id, reply.was_sent], default=str)
+    return json.dumps([jobs, reply.batch_id, reply.was_sent, reply.event_id, reply.deliveries], default=str)
 
 
 def decode_reply(text: str) -> Reply:
     """The reverse of `encode_reply`."""
-    jobs, batch_id, was_sent = json.loads(text)
+    jobs, batch_id, was_sent, event_id, deliveries = json.loads(text)
     added = [Enqueued(JobId(UUID(job_id)), created) for job_id, created in jobs]
-    return Reply(added, batch_id and BatchId(UUID(batch_id)), was_sent)
+    return Reply(added, batch_id and BatchId(UUID(batch_id)), was_sent, event_id and UUID(event_id), deliveries)
 
 
 def different_call(request: Request, call: RecordedCall) -> StepError:
     """Returns the error for a replay that does not repeat the call of an earlier run."""
     if isinstance(request, Send):
         what = f"call to job {request.job_id}"
+    elif isinstance(request, Emit):
+        what = f"webhook event {request.type!r}"
     elif request.jobs:
         what = f"enqueue of task {request.jobs[0].kind!r}"
     else:
         what = "empty batch"
     where = f"after step {call.after_step!r}" if call.after_step else "before the first step"
     advice = "Use ctx.spawn(name, task.new(…)), or make the call inside a step."
+    if isinstance(request, Emit):
+        advice = "Emit the event inside a step."
     if isinstance(request, Enqueue) and any(job._execution_id for job in request.jobs):
         advice = "Celery gives each call a new task ID, so make the call inside a step."
     return StepError(

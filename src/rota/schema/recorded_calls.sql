@@ -1,4 +1,4 @@
--- The enqueues, signals, messages and wake-ups of a task between its steps, so that a replay does not repeat them.
+-- The enqueues, signals, messages, wake-ups and webhook events of a task between its steps, which a replay must not repeat.
 -- queue/recorded_calls.py has the rules.
 
 -- A row commits together with the effect of its call, so it is in the database of that effect, which may not be the
@@ -10,10 +10,19 @@ CREATE TABLE :"schema".recorded_calls (
     after_step text COLLATE "C" NOT NULL,  -- empty before the first step
     digest     text COLLATE "C" NOT NULL,  -- of the arguments
     reply      text,  -- JSON. Null if the call has failed.
-    proof      uuid,  -- the call counts only if this job exists, because it may have been rolled back
+    proof      uuid,  -- the call counts only if this job or event exists, because it may have been rolled back
     CONSTRAINT recorded_calls_pkey PRIMARY KEY (job_id, after_step, position, digest)
 );
 CREATE INDEX recorded_calls_digest ON :"schema".recorded_calls (job_id, after_step, digest, epoch);
+
+-- Whether a job or a webhook event exists. The caller may have no right to read either.
+CREATE FUNCTION :"schema".proof_exists(proof uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN :"schema".job_exists(proof) OR EXISTS (SELECT FROM :"schema".webhook_emitted_events AS e WHERE e.id = proof);
+END
+$$;
 
 -- Whether a row stands for a call that has taken effect since the run `since`.
 CREATE FUNCTION :"schema".call_counts(recorded :"schema".recorded_calls, since bigint) RETURNS boolean
@@ -24,7 +33,7 @@ BEGIN
     ELSIF recorded.proof IS NULL THEN
         RETURN true;
     END IF;
-    RETURN :"schema".job_exists(recorded.proof);
+    RETURN :"schema".proof_exists(recorded.proof);
 END
 $$;
 
@@ -71,7 +80,7 @@ BEGIN
     RETURNING c.reply INTO earlier;
 END
 $$;
-GRANT EXECUTE ON FUNCTION :"schema".call_counts, :"schema".begin_call TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".proof_exists, :"schema".call_counts, :"schema".begin_call TO PUBLIC;
 
 -- Deletes the calls of a job that has no steps left. They no longer count, so a locked row may stay.
 CREATE FUNCTION :"schema".forget_calls() RETURNS trigger

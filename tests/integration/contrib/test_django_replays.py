@@ -1,4 +1,4 @@
-"""With ROTA_ATOMIC_ENQUEUE, a call between steps happens once, in Django's transaction."""
+"""With ROTA_ATOMIC_ENQUEUE or Django's tasks, a call between steps happens once, in Django's transaction."""
 
 import pytest
 
@@ -51,3 +51,55 @@ def test_a_replay_repeats_only_what_was_rolled_back(shop, psql):
     run(shop, "-c", PROGRAM)
     sent = "SELECT kind FROM rota.jobs LEFT JOIN rota.messages ON job_id = id WHERE kind IN ('async', 'early', 'later')"
     assert sorted(psql(shop, sent).split()) == ["async", "early", "later"]
+
+
+TASKS_PROGRAM = """
+import asyncio, contextlib, sys, django, django.conf
+django.conf.settings.TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend"}}
+django.setup()
+from django.db import transaction
+from django.tasks import task
+from rota.contrib.django.project import project_app
+from rota.testing import drain
+import rota
+
+sys.modules["flows"], __name__, mails = sys.modules[__name__], "flows", []
+
+@task
+def mail(text):
+    mails.append(text)
+
+def add(place, *, commits):
+    mail.enqueue(f"{place} outside")
+    with transaction.atomic():
+        mail.enqueue(f"{place} inside")
+    with contextlib.suppress(OSError), transaction.atomic():
+        mail.enqueue(f"{place} rolled back")
+        if not commits:
+            raise OSError
+
+@task
+def flow():
+    ctx = rota.current()
+    for place in ("early", "later"):
+        add(place, commits=ctx.job.lease.epoch > 2)
+        ctx.sleep(place, 3600)
+    ctx.sleep("last", 3600)
+
+@task
+async def coroutine():
+    for place in ("early", "later"):
+        await mail.aenqueue(f"{place} async")
+        await rota.current().sleep(place, 3600)
+
+results = [flow.enqueue(), coroutine.enqueue()]
+asyncio.run(drain(project_app(), for_s=11000))
+for result in results:
+    result.refresh()
+    assert result.status == "SUCCESSFUL", result.errors
+assert len(mails) == len(set(mails)) == 8, mails
+"""
+
+
+def test_a_task_of_django_is_enqueued_once(shop):
+    run(shop, "-c", TASKS_PROGRAM)

@@ -56,6 +56,40 @@ async def test_an_enqueue_that_is_rolled_back_is_not_recorded(bench):
     assert await bench.value("SELECT count(*) FROM rota.recorded_calls") == 0
 
 
+async def test_events_and_messages_on_a_connection_happen_once(bench):
+    app, dsn = bench.app, bench.app.settings.dsn
+    # A target that is turned off gets deliveries, but no requests.
+    await app.webhooks.disable(await app.webhooks.add("https://hooks.invalid/"))
+    recipient = await app.enqueue("nobody")
+
+    def emit(conn, name, *, commits):
+        with suppress(OSError), conn.transaction():
+            app.sync.webhooks.emit(name, conn=conn)
+            if not commits:
+                raise OSError
+
+    @app.job(max_tries=1)
+    def flow(ctx):
+        with psycopg.connect(dsn, autocommit=True) as conn:
+            app.sync.send(recipient, "chat", "hello", conn=conn)
+            for place in ("early", "later"):
+                emit(conn, f"{place}.committed", commits=True)
+                emit(conn, f"{place}.repeated", commits=ctx.job.lease.epoch > 2)
+                ctx.sleep(place, 3600)
+
+    job = await app.enqueue(flow)
+    await drain(app, for_s=86400)
+    assert (await bench.row(job.id)).state == "done"
+    events = await bench.value("SELECT array_agg(type ORDER BY type) FROM rota.webhook_emitted_events")
+    assert [name for name in events if not name.startswith("rota.")] == [
+        "early.committed",
+        "early.repeated",
+        "later.committed",
+        "later.repeated",
+    ]
+    assert await bench.value("SELECT count(*) FROM rota.messages") == 1
+
+
 @pytest.mark.ci
 async def test_each_round_enqueues_once_in_another_database(migrated_dsn, default_server):
     with default_server.database(template=default_server.template()) as other:

@@ -20,7 +20,7 @@ from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.client.io.routing import Router
 from rota.queue.client.io.transactions import is_in_transaction
 from rota.queue.job import MESSAGE_KIND, Dedupe, NewJob
-from rota.queue.recorded_calls import Enqueue, RecordedCall, Request
+from rota.queue.recorded_calls import Enqueue, RecordedCall, Send
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
 _SAME_DATABASE: Final[set[tuple[str, str]]] = set()
@@ -99,17 +99,17 @@ class AtomicBackend:
     send_sync = functools.partialmethod(_send_sync, "send_sync")
     end_sleeps_sync = functools.partialmethod(_send_sync, "end_sleeps_sync")
 
-    async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Any:
+    async def once(self, request: Enqueue | Send, call: RecordedCall, *, conn: Any) -> Any:
         """Makes and records a request between steps, in the transaction that the request itself would join."""
         if conn is None and (connection := await sync_to_async(self._transaction_of)(request)) is not None:
             return await sync_to_async(self._backend.once_sync)(request, call, conn=connection)
         return await self._backend.once(request, call, conn=conn)
 
-    def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Any:
+    def once_sync(self, request: Enqueue | Send, call: RecordedCall, *, conn: Any) -> Any:
         """The synchronous version of `once`."""
         return self._backend.once_sync(request, call, conn=self._transaction_of(request) if conn is None else conn)
 
-    def _transaction_of(self, request: Request) -> Any:
+    def _transaction_of(self, request: Enqueue | Send) -> Any:
         if isinstance(request, Enqueue):
             return None if _is_from_celery(request.jobs) else self._transaction_for(request.jobs, request.then)
         if not _open_transactions() or self._backend.wait_for(lambda: self._is_committed(request.job_id)):

@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol
 from msgspec import Struct, structs
 
 from rota.model.lease import Lease
-from rota.queue.recorded_calls import RecordedCall, Reply, Request, Send, digest_of, has_keys, size_of
+from rota.queue.recorded_calls import Enqueue, RecordedCall, Reply, Request, digest_of, has_keys, size_of
 
 EARLY_BYTES_MAX: Final = 32 * 1024 * 1024
 """The most memory for the calls before the first step. A replay fails where it would repeat a further one."""
@@ -64,7 +64,9 @@ class QueueCalls:
             self._early.append(early)
         elif not has_keys(early.sent):
             self._is_full = True
-            sent = early.sent if isinstance(early.sent, Send) else structs.replace(early.sent, jobs=early.sent.jobs[:1])
+            sent = early.sent
+            if isinstance(sent, Enqueue):
+                sent = structs.replace(sent, jobs=sent.jobs[:1])
             self._early.append(EarlyCall(early.backend, None, sent, early.position, Reply(proof=early.reply.proof)))
 
     async def store_early(self, progressed: Callable[[], None], *, confirms: bool, blocking: bool) -> None:

@@ -2,10 +2,10 @@
 
 import json
 import secrets
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime
-from functools import wraps
-from typing import Any, Concatenate, Final
+from functools import partial, wraps
+from typing import Any, Concatenate, Final, Protocol
 from uuid import UUID, uuid4
 
 from rota.errors import WebhookError, WebhookNotFound
@@ -14,6 +14,7 @@ from rota.io.postgres.database import Connection, Database, statement
 from rota.io.postgres.statements import Statements
 from rota.queue.client.io.backend import Backend
 from rota.queue.monitor.overview import EVERYTHING, Viewer
+from rota.queue.recorded_calls import Emit, Reply, Request
 from rota.settings import Settings
 from rota.webhooks import arguments, signing
 from rota.webhooks.arguments import FIRST_ID, LAST_ID
@@ -42,6 +43,19 @@ UNDELIVERED: Final = (DeliveryState.PENDING, DeliveryState.FAILED, DeliveryState
 
 TargetId = UUID | str | Target
 DeliveryId = UUID | str | Delivery
+EventArguments = tuple[str, str, str | None]
+
+
+class Replays(Protocol):
+    """Makes a request of the running task, unless the task is replaying it."""
+
+    def submit(self, asked: Request, sent: Request, *, conn: Any) -> Awaitable[Reply]:
+        """Returns the reply, which may be that of an earlier run."""
+        ...
+
+    def submit_sync(self, asked: Request, sent: Request, *, conn: Any) -> Reply:
+        """The synchronous version of `submit`."""
+        ...
 
 
 class Webhooks:
@@ -63,16 +77,18 @@ class Webhooks:
         settings: Callable[[], Settings],
         *,
         of_tenant: Callable[[str | None], Webhooks] | None = None,
+        replays: Callable[[], Replays | None] = lambda: None,
     ) -> None:
+        self._replays = replays
         self._database = database
         self._settings = settings
         self._of_tenant = of_tenant or (lambda _: self)
         self._recorder = self
         self._recorded: list[Event] | None = None
 
-    def _on(self, database: Callable[[], Awaitable[Database]]) -> Webhooks:
+    def _on(self, database: Callable[[], Awaitable[Database]], replays: Callable[[], Replays | None]) -> Webhooks:
         """Returns a client for one of several databases. `_record_events` applies to both."""
-        other = Webhooks(database, self._settings)
+        other = Webhooks(database, self._settings, replays=replays)
         other._recorder = self._recorder
         return other
 
@@ -100,12 +116,19 @@ class Webhooks:
             conn: Your own connection, as for `app.enqueue`. The event is sent only if its transaction commits.
         """
         event = arguments.event(type, data, tenant)
+        home = self._of_tenant(tenant) if conn is None else self
+        if (replays := home._replays()) is None:
+            return _emitted(await home._emit(event, conn))
+        request = Emit(*event, partial(home._emit, event))
+        return _emitted(await replays.submit(request, request, conn=conn))
+
+    async def _emit(self, event: EventArguments, conn: Any) -> Reply:
         if (recorded := self._recorder._recorded) is not None:
             return _record(recorded, *event)
         if conn is None:
-            return Emitted(**(await self._of_tenant(tenant)._fetch("emit.sql", *event))[0])
+            return _reply(await self._fetch("emit.sql", *event))
         schema = self._settings().schema
-        return Emitted(**(await adapters.fetch_on(conn, statement(SQL, "emit.sql", schema), event, schema=schema))[0])
+        return _reply(await adapters.fetch_on(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
 
     async def send_test(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> UUID:
         """Sends a `rota.webhook.test` event to one target, even if it is off, and returns the delivery's ID.
@@ -456,21 +479,35 @@ class SyncWebhooks:
 
     def emit(self, type: str, data: Any = None, *, tenant: str | None = None, conn: Any = None) -> Emitted:
         """Emits an event. `conn` may be a psycopg, SQLAlchemy or Django connection. See `Webhooks.emit`."""
-        webhooks = self._webhooks
         # The data is encoded in the caller's thread, because encoding a lazy object may query the caller's database.
         event = arguments.event(type, data, tenant)
-        if (recorded := webhooks._recorder._recorded) is not None:
+        home = self._webhooks._of_tenant(tenant) if conn is None else self._webhooks
+        if (replays := home._replays()) is None:
+            return _emitted(self._emit(home, event, conn))
+        request = Emit(*event, partial(home._emit, event), partial(self._emit, home, event))
+        return _emitted(replays.submit_sync(request, request, conn=conn))
+
+    def _emit(self, home: Webhooks, event: EventArguments, conn: Any) -> Reply:
+        if (recorded := home._recorder._recorded) is not None:
             return _record(recorded, *event)
         if conn is None:
-            home = webhooks._of_tenant(tenant)
-            return Emitted(**self._backend().wait_for(lambda: home._fetch("emit.sql", *event))[0])
-        schema = webhooks._settings().schema
-        return Emitted(**adapters.fetch_on_sync(conn, statement(SQL, "emit.sql", schema), event, schema=schema)[0])
+            return self._backend().wait_for(lambda: home._emit(event, None))
+        schema = home._settings().schema
+        return _reply(adapters.fetch_on_sync(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
 
 
-def _record(events: list[Event], type: str, data: str, tenant: str | None) -> Emitted:
+def _reply(rows: Sequence[Any]) -> Reply:
+    return Reply(event_id=rows[0]["id"], deliveries=rows[0]["deliveries"])
+
+
+def _emitted(reply: Reply) -> Emitted:
+    assert reply.event_id is not None, "the reply to an event has its id"
+    return Emitted(reply.event_id, reply.deliveries)
+
+
+def _record(events: list[Event], type: str, data: str, tenant: str | None) -> Reply:
     events.append(Event(type, json.loads(data), tenant))
-    return Emitted(uuid4(), 0)
+    return Reply(event_id=uuid4())
 
 
 def _key(secret: str | None) -> bytes:

@@ -10,11 +10,22 @@ from rota.errors import EnqueueError
 from rota.queue.client.io import adapters
 from rota.queue.client.io.transactions import atomic, atomic_sync
 from rota.queue.io.statements import queue_sql
-from rota.queue.recorded_calls import RecordedCall, Reply, Request, Send, decode_reply, different_call, encode_reply
+from rota.queue.recorded_calls import (
+    Emit,
+    RecordedCall,
+    Reply,
+    Request,
+    Send,
+    decode_reply,
+    different_call,
+    encode_reply,
+)
 
 
 async def perform(backend: Any, request: Request, *, conn: Any) -> Reply:
     """Makes a request with the methods of a `Backend`."""
+    if isinstance(request, Emit):
+        return await request.make(conn)
     if isinstance(request, Send):
         return Reply(was_sent=await getattr(backend, request.method)(request.job_id, *request.args, conn=conn))
     if request.method == "enqueue_batch":
@@ -27,6 +38,9 @@ async def perform(backend: Any, request: Request, *, conn: Any) -> Reply:
 
 def perform_sync(backend: Any, request: Request, *, conn: Any) -> Reply:
     """The synchronous version of `perform`."""
+    if isinstance(request, Emit):
+        assert request.make_sync is not None, "only a synchronous call is made synchronously"
+        return request.make_sync(conn)
     if isinstance(request, Send):
         return Reply(was_sent=getattr(backend, f"{request.method}_sync")(request.job_id, *request.args, conn=conn))
     if request.method == "enqueue_batch":

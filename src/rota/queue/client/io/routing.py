@@ -24,7 +24,7 @@ lazy from rota.io import sync_bridge
 lazy from rota.queue.client.io.streams import NextItems
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.waits import Waiting
-lazy from rota.queue.recorded_calls import RecordedCall, Reply, Request, Send
+lazy from rota.queue.recorded_calls import Emit, RecordedCall, Reply, Request, Send
 lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
 lazy from rota.queue.steps import Step
 lazy from rota.queue.streams import StoredItem
@@ -291,6 +291,8 @@ class Router:
 
     async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
         """Makes and records a request between steps, in the database to which the request itself goes."""
+        if isinstance(request, Emit):
+            return await self._backend_for([], conn).once(request, call, conn=conn)
         if not isinstance(request, Send):
             return await self._batch_backend(request.jobs, request.then, conn).once(request, call, conn=conn)
         backend = await self.with_job(request.job_id) if conn is None else self.unnamed.backend
@@ -298,6 +300,8 @@ class Router:
 
     def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
         """The synchronous version of `once`."""
+        if isinstance(request, Emit):
+            return self._backend_for([], conn).once_sync(request, call, conn=conn)
         if not isinstance(request, Send):
             return self._batch_backend(request.jobs, request.then, conn).once_sync(request, call, conn=conn)
         if conn is None:

@@ -1,4 +1,4 @@
-"""Keeps a replay from repeating the enqueues, signals, messages and wake-ups that its task makes between steps."""
+"""Keeps a replay from repeating the enqueues, signals, messages, wake-ups and events of its task between steps."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
@@ -8,6 +8,7 @@ from rota.io.loop_local import in_event_loop
 from rota.model.ids import JobId
 from rota.queue.client.io.backend import Backend
 from rota.queue.client.io.recorded_calls import perform, perform_sync
+from rota.queue.client.io.transactions import is_in_transaction, unwrapped
 from rota.queue.job import Dedupe
 from rota.queue.recorded_calls import Reply, Request, Send, for_later_record, postponed
 from rota.queue.steps import Step
@@ -74,7 +75,9 @@ class RecordingBackend:
         position = calls.next_position("")
 
         def remember(reply: Reply) -> Reply:
-            kept = for_later_record(sent, reply, has_conn=conn is not None, may_join=self.backend is not self.plain)
+            is_uncommitted = conn is not None and is_in_transaction(unwrapped(conn)[1])
+            may_join = conn is None and self.backend is not self.plain
+            kept = for_later_record(sent, reply, is_uncommitted=is_uncommitted, may_join=may_join)
             if kept is not None:
                 calls.remember(EarlyCall(self.plain, asked, sent, position, kept))
             return reply
