@@ -174,7 +174,12 @@ class App(Declarations):
     @cached_property
     def webhooks(self) -> Webhooks:
         """Manages webhook targets and emits events: `await app.webhooks.emit(...)`."""
-        return Webhooks(self._database, lambda: self.settings, of_tenant=lambda t: self._at_home(t).webhooks)
+        return Webhooks(
+            self._database,
+            lambda: self.settings,
+            of_tenant=lambda t: self._at_home(t).webhooks,
+            replays=self._event_replays,
+        )
 
     # Commands on exec servers
 
@@ -364,6 +369,12 @@ class App(Declarations):
 
     def _recording(self, backend: Backend) -> RecordingBackend:
         return RecordingBackend(self._joining(backend), backend, self._replacement or self._router)
+
+    def _event_replays(self) -> RecordingBackend | None:
+        """Returns what records a task's webhook events. They join no framework's transaction."""
+        if CURRENT.get() is None:
+            return None
+        return RecordingBackend(self._backend, self._backend, self._replacement or self._router)
 
     async def _store(self) -> Store:
         """Returns the job store, for commands and tests."""
@@ -1047,7 +1058,7 @@ class _OnDatabase(App):
     include = _of_app("include")
 
     def __init__(self, app: App, name: str) -> None:
-        vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self._database))
+        vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self._database, self._event_replays))
         vars(self).update(sync=SyncApp(self))
 
     def __getattr__(self, name: str) -> Any:
