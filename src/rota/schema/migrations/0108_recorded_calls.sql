@@ -1,5 +1,5 @@
 -- Records the enqueues and messages of a task between its steps, so that a replay does not repeat them.
--- routines: c3bb4f621a
+-- routines: 5d42ac69d3
 
 CREATE TABLE :"schema".recorded_calls (
     job_id     uuid    NOT NULL,
