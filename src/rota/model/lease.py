@@ -139,6 +139,11 @@ class HeldLease(Struct, gc=False):
         return self.ended_at
 
     @property
+    def latest_progress(self) -> Any | None:
+        """The latest progress value, even if a renewal has sent it."""
+        return self.stored_progress if self.progress is None else self.progress
+
+    @property
     def has_progress(self) -> bool:
         """Whether there is progress that the database has not confirmed yet."""
         return self.progressed or self.sent_at is not None

@@ -435,6 +435,7 @@ class Finish(Struct, frozen=True, gc=False):
         queue: For `RETRY`, the queue to which the job moves.
         payload: The JSON text that replaces the job's payload. It makes a `RETRY` a redelivery (`Reported`).
         progress_step: The step in or after which `progress` was reported.
+        progress_after: The steps without which `progress` is not stored: see `rota.queue.progress`.
         failed_step: For `FAILED` and `CANCELLED`, the step whose failure has ended the job.
         undo_jobs: Likewise, the jobs that the run has enqueued after a failure.
     """
@@ -457,6 +458,7 @@ class Finish(Struct, frozen=True, gc=False):
     progress_step: int | None = None
     failed_step: str | None = None
     undo_jobs: tuple[JobId, ...] = ()
+    progress_after: bytes | None = None
 
 
 def as_first_try(finish: Finish) -> Finish:
@@ -501,6 +503,7 @@ class Release(Struct, frozen=True, gc=False):
     failure: Failure | None = None
     progress_step: int | None = None
     end_reason: EndReason = EndReason.OTHER
+    progress_after: bytes | None = None
 
 
 class Swept(Struct, frozen=True, gc=False):

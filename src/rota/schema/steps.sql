@@ -463,6 +463,17 @@ BEGIN
 END
 $$;
 
+-- Whether each step whose number is in a bitmap is stored and has ended. queue/progress.py explains its use.
+CREATE FUNCTION :"schema".are_ended(of_job uuid, numbers bytea)
+RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN bit_count(numbers) = (
+        SELECT count(DISTINCT s.number) FROM :"schema".steps AS s
+        WHERE s.job_id = of_job AND s.state <> 'waiting'
+          AND CASE WHEN s.number < bit_length(numbers) THEN get_bit(numbers, s.number) = 1 END);
+END
+$$;
+
 -- Keeps the names of the sleeps that are in progress, and skips a wake-up that has none. The sleep for an asyncio
 -- timeout ends only if it is named.
 CREATE FUNCTION :"schema".check_wake()

@@ -374,6 +374,8 @@ class Memory:
         )
         host.replay_steps = self.replay_steps and not handler.kind.at_most_once
         write, returned, error = await run_handler(job, host, call=call, random=self._random)
+        if write is not None and host.steps is not None:
+            write = transitions.with_progress(write, host.last_progress)
         try:
             state = self._write(write)
         except (EnqueueError, PayloadError) as invalid:

@@ -25,6 +25,7 @@ IMPORT_FAILS: Final = (Fault("0:page-4"),)
 IMPORT_FAILS_ONCE: Final = (Fault("0:page-4", times=1),)
 HOTEL_FAILS: Final = (Fault("0:hotel"),)
 SHIPPING_FAILS: Final = (Fault("0:ship"),)
+IMPORT_LOSES_TRUNCATE: Final = (Fault("0:truncate", "meets a failover", times=1),)
 DEBIT_IS_ROLLED_BACK: Final = (Fault("0:debit", "is rolled back", times=1),)
 
 CASES: Final = {
@@ -106,15 +107,23 @@ CASES: Final = {
     ),
     "a step that a failover has lost does not run after a later one": (
         Program((Import(0), Approval(1))),
-        History((Fault("0:truncate", "meets a failover", times=1),)),
+        History(IMPORT_LOSES_TRUNCATE),
     ),
     "a step that a failover has lost does not run after a later checkpoint": (
         Program((Import(0),)),
-        History((Fault("0:truncate", "meets a failover", times=1), *IMPORT_FAILS_ONCE)),
+        History((*IMPORT_LOSES_TRUNCATE, *IMPORT_FAILS_ONCE)),
     ),
     "a step that a failover has lost does not run after a checkpoint between steps": (
         Program((Import(0, "between steps"),)),
-        History((Fault("0:truncate", "meets a failover", times=1), *IMPORT_FAILS_ONCE)),
+        History((*IMPORT_LOSES_TRUNCATE, *IMPORT_FAILS_ONCE)),
+    ),
+    "a stopped run leaves no checkpoint after a lost step": (
+        Program((Import(0),)),
+        History((*IMPORT_LOSES_TRUNCATE, Fault("0:page-4", "times out", times=1))),
+    ),
+    "a stopped run leaves no checkpoint between steps after a lost step": (
+        Program((Import(0, "between steps"),)),
+        History((*IMPORT_LOSES_TRUNCATE, Fault("0:page-4", "times out", times=1))),
     ),
     "a job replays after a failover has lost a spawn": (
         Program((Children(0),)),
@@ -174,7 +183,7 @@ CASES: Final = {
     ),
     "a run that is stopped after a failover leaves no gap": (
         Program((Import(0), Trip(1))),
-        History((Fault("0:truncate", "meets a failover", times=1), Fault("1:flight", "times out", times=1))),
+        History((*IMPORT_LOSES_TRUNCATE, Fault("1:flight", "times out", times=1))),
     ),
     "a cancel reaches the children that come later": (
         Program((Newsletter(0),), is_plain=True),

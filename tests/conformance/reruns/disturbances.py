@@ -69,6 +69,8 @@ def _expect_stop(queue: Queue, name: str) -> None:
     world.allow_repeats(lambda other: part_of(other) == part_of(name))
     world.is_stopping = True
     world.may_fail = world.may_fail or world.has_gap
+    if world.has_gap:
+        world.allow_repeats(is_page)  # Progress is not stored after a lost step.
 
 
 def _transfer_of(queue: Queue, name: str) -> Transfer:

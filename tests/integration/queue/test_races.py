@@ -38,8 +38,8 @@ FIRST = {
         ("claim.sql", "claim_turns.sql"), ("unnest($kinds::text[],", f"unnest((SELECT $kinds::text[] WHERE {GATE}),")
     ),
     "disown.sql": ("WHERE o.state = 'leased'", f"WHERE {GATE} AND o.state = 'leased'"),
-    "finish.sql": ("undo_jobs, number)\n)", f"undo_jobs, number)\n    WHERE {GATE}\n)"),
-    "renew.sql": ("progress_step)\n)", f"progress_step)\n    WHERE {GATE}\n)"),
+    "finish.sql": ("progress_after, number)\n)", f"progress_after, number)\n    WHERE {GATE}\n)"),
+    "renew.sql": ("progress_after)\n)", f"progress_after)\n    WHERE {GATE}\n)"),
     "succeed.sql": ("($1, $2, $3)", f"((SELECT $1::uuid[] WHERE {GATE}), $2, $3)"),
     "retry.sql": ("CAST($1 AS text)", f"(SELECT $1::text WHERE {GATE})"),
 }

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+import rota
 from rota.errors import DatabaseAway
 from rota.queue.io.steps import SqlSteps
 from tests.integration.steps import lost_records_program as program
@@ -21,6 +22,16 @@ async def test_a_lost_child_is_spawned_again(bench, migrated_dsn, isolation, joi
     async with working(app):
         assert await app.result(job, timeout_s=WAIT_S) == (["child"] if joins else None)
     assert await bench.value("SELECT count(*) FROM rota.jobs WHERE parent_id = $1", job.id) == 1
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(("enqueues", "truncated_in"), [(False, 2), (True, 1)])
+async def test_a_crash_leaves_nothing_that_follows_a_lost_step(bench, migrated_dsn, enqueues, truncated_in):
+    app = bench.app
+    app.job("importer", isolation="process", retry=rota.Fixed(0))(program.importer)
+    job = await app.enqueue("importer", {"dsn": migrated_dsn, "enqueues": enqueues})
+    async with working(app):
+        assert await app.result(job, timeout_s=WAIT_S) == [truncated_in, None]
 
 
 @pytest.mark.ci

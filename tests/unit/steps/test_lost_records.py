@@ -173,6 +173,25 @@ async def test_a_join_of_a_job_that_does_not_exist_fails(app, loses):
     assert len(runs) == 1 + loses
 
 
+@pytest.mark.parametrize("lost", ["step", "spawn"])
+async def test_no_enqueue_follows_a_lost_record(app, monkeypatch, lost):
+    monkeypatch.setattr(records, "FAILOVER_S_MIN", 0.0)
+    seen = []
+
+    @app.job(max_tries=1)
+    async def flow(ctx):
+        await (ctx.step("first", int) if lost == "step" else ctx.spawn("first", "child"))
+        lose_records(queue, ctx)
+        await app.enqueue("child")
+        seen.append((ctx.job.lease.epoch, queue._store.steps.ended(ctx.job.id)))
+
+    with in_memory(app, replay_steps=False) as queue:
+        job = await app.enqueue(flow)
+        await queue.drain()
+        await app.result(job)
+    assert seen == [(1 if lost == "step" else 2, {"first"})]
+
+
 async def test_a_job_that_may_run_only_once_fails_with_the_reason(app):
     @app.job(at_most_once=True)
     async def flow(ctx):

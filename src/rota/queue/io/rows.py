@@ -26,7 +26,7 @@ _SCOPES: Final = {None: None} | {scope.value: scope for scope in Scope}
 _AFTER_TIMEOUT: Final = slice(NewJob.__struct_fields__.index("timeout_s") + 1, None)
 _UNSET: Final = structs.astuple(NewJob(""))[_AFTER_TIMEOUT]
 _NO_FAILURES: Final = frozendict(error_classes=None, causes=None, tracebacks=None)
-_NO_RERUNS: Final = frozendict(progress_steps=None, failed_steps=None, undo_jobs=None)
+_NO_RERUNS: Final = frozendict(progress_steps=None, progress_after=None, failed_steps=None, undo_jobs=None)
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
 
@@ -136,10 +136,11 @@ def finish_parameters(
 
 
 def _rerun_columns(finishes: Sequence[Finish]) -> dict[str, Any]:
-    """Returns what only a manual retry reads. A PostgreSQL array cannot have arrays of different lengths."""
+    """Returns what only a later run needs. A PostgreSQL array cannot have arrays of different lengths."""
     undo_jobs = [",".join(map(str, finish.undo_jobs)) or None for finish in finishes]
     return {
         "progress_steps": null_if_all([finish.progress_step for finish in finishes], None),
+        "progress_after": null_if_all([finish.progress_after for finish in finishes], None),
         "failed_steps": null_if_all([finish.failed_step for finish in finishes], None),
         "undo_jobs": null_if_all(undo_jobs, None),
     }

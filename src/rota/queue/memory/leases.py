@@ -46,7 +46,7 @@ from rota.queue.memory.serial_keys import key_cycle
 from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import notes_of, with_its_notes
-from rota.queue.progress import step_of
+from rota.queue.progress import are_ended, step_of, steps_before
 
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
@@ -178,11 +178,21 @@ class MemoryLeases:
         for renewal in renewals:
             row = self._rows.leased(renewal.lease)
             if row is not None and row.lease_until is not None and row.lease_until > at:
-                progress = row.progress if renewal.progress is None else encode(renewal.progress)
-                self._rows.note_progress(row.id, step_of(renewal.progress))
+                reported = None if self._lacks_steps(row, steps_before(renewal.progress)) else renewal.progress
+                progress = row.progress if reported is None else encode(reported)
+                self._rows.note_progress(row.id, step_of(reported))
                 self._rows.write(row, lease_until=after(at, renewal.lease_s), heartbeat_at=at, progress=progress)
                 renewed[row.id] = row.cancel_asked_at is not None
         return renewed
+
+    def _lacks_steps(self, row: JobRow, bitmap: bytes | None) -> bool:
+        return bitmap is not None and not are_ended(bitmap, self._steps.load(row.id).steps)
+
+    def _with_valid_progress[W: (Finish, Release)](self, row: JobRow, write: W) -> W:
+        """Removes progress that has followed a lost step."""
+        if self._lacks_steps(row, write.progress_after):
+            return structs.replace(write, progress=None, progress_step=None)
+        return write
 
     def finish(self, finishes: Iterable[Finish], *, now: datetime | None = None) -> dict[JobId, State]:
         """Records the outcomes of tries and returns the new states. A job is omitted if its lease was not valid."""
@@ -191,7 +201,7 @@ class MemoryLeases:
         for finish in sorted(finishes, key=lambda finish: finish.lease):
             row = self._rows.leased(finish.lease)
             if row is not None:
-                written[row.id] = self._finish_one(row, finish, at)
+                written[row.id] = self._finish_one(row, self._with_valid_progress(row, finish), at)
         return written
 
     def _finish_one(self, row: JobRow, requested: Finish, at: datetime) -> State:
@@ -287,7 +297,7 @@ class MemoryLeases:
                 self.unstart([release.lease], per_s=release.unstart_s)
             row = self._rows.leased(release.lease)
             if row is not None:
-                written[row.id] = self._release_one(row, release, at)
+                written[row.id] = self._release_one(row, self._with_valid_progress(row, release), at)
         return written
 
     def _release_one(self, row: JobRow, release: Release, at: datetime) -> State:

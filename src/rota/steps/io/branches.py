@@ -166,6 +166,11 @@ class Branches:
                 await self.transactions.before_finish(blocking=blocking)
             await self.records.before_finish(blocking=blocking)
 
+    async def before_effect(self, *, blocking: bool) -> None:
+        """Repairs lost records before an effect between steps, unless the run can no longer store any."""
+        if not (self._run_ended or self._services.has_finished() or self._services.must_stop()):
+            await self.records.before_effect(blocking=blocking)
+
     def leave(self, call: Call) -> None:
         """Records that a call returns or raises."""
         with self.scheduler.lock:

@@ -34,16 +34,20 @@ class Records:
 
     Attributes:
         with_conn, tried, progress_step: As for `loss_of`.
+        numbers: Those whose outcomes the handler has received. Bit N stands for step number N.
     """
 
     def __init__(self, services: StepServices, clock: JobClock, uncommitted: Collection[str]) -> None:
         self.with_conn: set[str] = set()
         self.tried: dict[str, int] = {}
         self.progress_step = 0
+        self.numbers = 0
         self._received: list[tuple[Step, int, int]] = []
         """Each step, with its turn and its `after_turn`, which may be stored later than the step."""
         self._check_from = math.inf
         """From when the end of the run needs a check, by `Call.now`."""
+        self._recheck_from = math.inf
+        """The same for `before_effect`."""
         self._loss = _NO_LOSS
         self._was_rejected = False
         self._services = services
@@ -52,10 +56,11 @@ class Records:
 
     def add(self, call: Call, step: Step, turn: int) -> None:
         """Records that the handler receives the outcome of a step that this run has ended."""
+        if not self._received:
+            self._check_from = self._recheck_from = call.now() + FAILOVER_S_MIN
         if call.type is _SPAWN:
             self._check_from = -math.inf
-        elif not self._received:
-            self._check_from = call.now() + FAILOVER_S_MIN
+        self.numbers |= 1 << call.number
         self._received.append((step, turn, call.after_turn))
 
     async def explain_rejection(self, *, blocking: bool) -> bool:
@@ -71,9 +76,20 @@ class Records:
         if self._loss.has_effects:
             raise DatabaseAway(_lost(self._loss.names[0]))
 
+    async def before_effect(self, *, blocking: bool) -> None:
+        """Stores lost records again before an effect between steps. Raises if the run must be replayed instead."""
+        if (now := _now(blocking=blocking)) < self._recheck_from:
+            return
+        await self._check(blocking=blocking)
+        if self._loss.has_effects or self._was_rejected:
+            raise DatabaseAway(_lost(self._loss.names[0]))
+        if self._loss.names:
+            await self._repair(blocking=blocking)
+            self._loss = _NO_LOSS
+        self._recheck_from = now + FAILOVER_S_MIN
+
     def _is_due(self, *, blocking: bool) -> bool:
-        now = time.monotonic() if blocking else asyncio.get_running_loop().time()
-        return now >= self._check_from or self._was_rejected
+        return _now(blocking=blocking) >= self._check_from or self._was_rejected
 
     async def _check(self, *, blocking: bool) -> None:
         """Finds the lost records. It finds none if the database is unavailable until the lease nearly ends."""
@@ -99,9 +115,10 @@ class Records:
         if not self._is_due(blocking=blocking) or services.must_stop() or services.has_finished():
             return None
         await self._check(blocking=blocking)
-        job, loss = services.job, self._loss
-        if not loss.names:
-            return None
+        return await self._repair(blocking=blocking) if self._loss.names else None
+
+    async def _repair(self, *, blocking: bool) -> Suspension | None:
+        services, job, loss = self._services, self._services.job, self._loss
         first = loss.names[0]
         log.warning("step records lost", job_id=str(job.id), kind=job.kind, step=first, count=len(loss.names))
         # Without a lost spawn, the missing job of a rejected call was enqueued by one of the lost steps.
@@ -111,6 +128,10 @@ class Records:
         if not (loss.has_effects or self._was_rejected):
             return None
         return Suspension((first,), _lost(first), replay_in_s=0.0)
+
+
+def _now(*, blocking: bool) -> float:
+    return time.monotonic() if blocking else asyncio.get_running_loop().time()
 
 
 def _lost(name: str) -> str:

@@ -24,6 +24,7 @@ from rota.queue.arguments.mistakes import Warn
 from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
+from rota.queue.progress import Progress, as_bitmap
 from rota.queue.recorded_calls import RecordedCall, Request, digest_of
 from rota.queue.steps import (
     CANCELLED,
@@ -134,8 +135,13 @@ class StepRun:
         """How many step calls the handler has made."""
         return len(self._names)
 
-    def place_progress(self) -> int:
-        """Returns the number of the step that new progress belongs to: the caller's, or the highest so far, or 0."""
+    def place_progress(self, values: dict[str, Any]) -> Progress:
+        """Returns a progress report with its place among the steps."""
+        required = self.branches.records.numbers & ~self.branches.commits.uncertain_numbers()
+        return Progress(values, self._place_effect(), as_bitmap(required))
+
+    def _place_effect(self) -> int:
+        """Returns the number of the step that an effect belongs to: the caller's, or the highest so far, or 0."""
         if (current := self.current) is not None:
             number = current._number
         else:
@@ -176,6 +182,11 @@ class StepRun:
         """Provides the steps of earlier runs to `recorded_call`."""
         self._stored_early = {step.name: step for step in steps if step.number is not None}
 
+    async def before_recorded_call(self, *, blocking: bool) -> None:
+        """Makes sure that the steps before a call to the queue are stored, because a replay would repeat a lost one."""
+        self._place_effect()
+        await self.branches.before_effect(blocking=blocking)
+
     def recorded_call(self, asked: Request, sent: Request, position: int) -> RecordedCall:
         """Returns how to record a request that the caller makes between steps, before and after the middleware."""
         job, replay, after_step = self.services.job, self._replay, self.preceding_step()
@@ -187,8 +198,7 @@ class StepRun:
             may_be_reordered=(job.tries > 1 or job._interrupted) and not self._is_handler(),
         )
         since = first_run_that_counts(after_step, received=self._received_epochs, stored=stored) or job.lease.epoch
-        # A step that runs again repeats this call, so its record must be restored after a failover, as for progress.
-        self.place_progress()
+        self._place_effect()
         return RecordedCall(job.lease, after_step, position, digest_of(asked), since, is_strict)
 
     def _is_handler(self) -> bool:

@@ -188,6 +188,7 @@ class ProgressReported(Struct, frozen=True, tag=True):
 
     progress: dict[str, Any] | None = None
     step: int | None = None
+    after: bytes | None = None
 
 
 class LogWritten(Struct, frozen=True, tag=True):

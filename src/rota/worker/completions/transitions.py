@@ -28,7 +28,7 @@ from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.payloads.noted import noted, with_its_notes
 from rota.queue.payloads.writer import write_result
-from rota.queue.progress import step_of
+from rota.queue.progress import step_of, steps_before
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
 from rota.steps.aftermath import Aftermath
 from rota.steps.final_errors import final_error
@@ -368,7 +368,14 @@ def with_progress(write: Finish | Release, progress: Any | None) -> Finish | Rel
     """Adds the job's last unstored progress, if any, to a completion."""
     if progress is None:
         return write
-    return structs.replace(write, progress=encode(progress, what="progress"), progress_step=step_of(progress))
+    # No replay repeats the steps of a run that has succeeded.
+    has_succeeded = isinstance(write, Finish) and write.outcome in (Outcome.DONE, Outcome.AGAIN)
+    return structs.replace(
+        write,
+        progress=encode(progress, what="progress"),
+        progress_step=step_of(progress),
+        progress_after=None if has_succeeded else steps_before(progress),
+    )
 
 
 def with_aftermath(write: Write, aftermath: Aftermath) -> Write:

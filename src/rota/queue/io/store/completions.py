@@ -102,6 +102,7 @@ class Requeue(NamedTuple):
     payload: str | None = None
     progress_step: int | None = None
     end_reason: EndReason = EndReason.OTHER
+    progress_after: bytes | None = None
 
 
 class Completions(Enqueueing, Fleet):
@@ -310,6 +311,7 @@ class Completions(Enqueueing, Fleet):
                 one.failure,
                 one.waits_for,
                 progress_step=one.progress_step,
+                progress_after=one.progress_after,
                 end_reason=one.end_reason,
             )
             for one in ordered
@@ -340,6 +342,7 @@ class Completions(Enqueueing, Fleet):
             "reasons": [entry.reason for entry in batch],
             "progress": null_if_all([entry.progress for entry in batch], None),
             "progress_steps": null_if_all([entry.progress_step for entry in batch], None),
+            "progress_after": null_if_all([entry.progress_after for entry in batch], None),
             "queues": null_if_all([entry.queue for entry in batch], None),
             "payloads": null_if_all([entry.payload for entry in batch], None),
             "notes": notes_column([entry.payload for entry in batch]),
@@ -566,4 +569,5 @@ def _as_requeue(finish: Finish) -> Requeue:
         queue=finish.queue,
         payload=finish.payload,
         progress_step=finish.progress_step,
+        progress_after=finish.progress_after,
     )

@@ -8,7 +8,7 @@ from rota.model.lease import Lease, Renewal
 from rota.queue.fleet.liveness import CLOCK_AHEAD_S
 from rota.queue.io.store.part import StorePart
 from rota.queue.payloads.codec import encode
-from rota.queue.progress import step_of
+from rota.queue.progress import step_of, steps_before
 
 
 class Leases(StorePart):
@@ -31,6 +31,7 @@ class Leases(StorePart):
             now=now,
             holder=self.holder,
             progress_steps=[step_of(renewal.progress) for renewal in ordered],
+            progress_after=[steps_before(renewal.progress) for renewal in ordered],
         )
         return {JobId(row["id"]): row["cancel_asked"] for row in rows}
 

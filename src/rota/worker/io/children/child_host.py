@@ -27,7 +27,7 @@ from rota.io.process.system.signals import ignore_signal
 from rota.model.ids import Holder, JobId
 from rota.queue.history.tries import JobLog, LogEntry
 from rota.queue.job import ClaimedJob
-from rota.queue.progress import step_of
+from rota.queue.progress import step_of, steps_before
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
 from rota.worker.children.child_calls import ExecReply, request_message, result_from_reply
@@ -194,7 +194,7 @@ class ChildHost(Host):
 
     def progressed(self, progress: Any | None) -> bool:
         """Reports progress to the worker."""
-        self.send(ProgressReported(progress, step_of(progress)))
+        self.send(ProgressReported(progress, step_of(progress), steps_before(progress)))
         return True
 
     def runs(self, job_id: JobId) -> bool:

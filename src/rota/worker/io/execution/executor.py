@@ -497,8 +497,10 @@ class Executor:
             if run.written is not None:
                 write = await self._after_finish_with(run, run.written, write)
             if write is not None:
-                if held.progress is not None or run.follow_ups or kind.is_periodic or kind.ends_alone:
-                    write = transitions.completed(write, kind=kind, progress=held.progress, follow_ups=run.follow_ups)
+                # A renewal does not store progress while a step before it is lost.
+                progress = held.progress if run.worker_steps is None else held.latest_progress
+                if progress is not None or run.follow_ups or kind.is_periodic or kind.ends_alone:
+                    write = transitions.completed(write, kind=kind, progress=progress, follow_ups=run.follow_ups)
                 if run.worker_steps is not None:
                     write = self._after_steps(run, write)
         finally:

@@ -294,8 +294,8 @@ class JobRun(Host):
     def handle_message(self, child: ChildProcess, message: Message) -> None:  # noqa: PLR0912 - one arm for each
         """Handles a message that the child process sends while the handler runs."""
         match message:
-            case ProgressReported(values, step):
-                self.progressed(None if values is None else Progress(values, step or 0))
+            case ProgressReported(values, step, after):
+                self.progressed(None if values is None else Progress(values, step or 0, after))
             case Emitted():
                 self.store_item(message)
             case LogWritten():

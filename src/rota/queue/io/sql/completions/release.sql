@@ -18,7 +18,7 @@
 --   $causes text[], $tracebacks text[] and $is_first boolean[] (it counts as the first try).
 --   Each null to keep the stored value: $waits_s float8[] (for run_after, and so the position in the queue), $reasons
 --   text[] (for last_error), $progress jsonb[], $progress_steps integer[], $queues text[], and $payloads jsonb[] with
---   their $notes text[].
+--   their $notes text[]. $progress_after bytea[] is as in renew.sql.
 --   $tries_kept integer (per job), $holder text (null: any holder), $now timestamptz or null, $had_duplicate boolean: a
 --   unique violation has shown that a duplicate was queued, even if it has been cancelled since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
@@ -26,7 +26,8 @@
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql); open_jobs_queued_key
 --   to find a duplicate; tries_pkey.
 WITH given AS MATERIALIZED (
-    SELECT g.id, g.epoch, CASE WHEN g.counted THEN 0 ELSE 1 END AS uncounted, g.wait_s, g.reason, g.progress AS moved,
+    SELECT g.id, g.epoch, CASE WHEN g.counted THEN 0 ELSE 1 END AS uncounted, g.wait_s, g.reason,
+           CASE WHEN g.progress_after IS NULL OR :"schema".are_ended(g.id, g.progress_after) THEN g.progress END AS moved,
            coalesce(g.how, CASE WHEN g.counted THEN 'retry' ELSE 'given_back' END) AS how,
            coalesce(g.afresh, false) AS afresh, coalesce($now::timestamptz, now()) AS now,
            g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
@@ -35,12 +36,13 @@ WITH given AS MATERIALIZED (
     FROM unnest($ids::uuid[], $epochs::bigint[], $counted::boolean[], $waits_s::double precision[], $reasons::text[],
                 $progress::jsonb[], $afresh::boolean[], $how::text[], $error_classes::text[], $causes::text[],
                 $tracebacks::text[], $waits_for::jsonb[], $is_first::boolean[], $queues::text[], $payloads::jsonb[],
-                $notes::text[], $progress_steps::integer[], $end_reasons::text[])
+                $notes::text[], $progress_steps::integer[], $end_reasons::text[], $progress_after::bytea[])
          AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for,
-              is_first, queue, payload, notes, moved_step, end_reason)
+              is_first, queue, payload, notes, moved_step, end_reason, progress_after)
 ), held AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
-           given.moved_step, given.end_reason, given.notes, given.afresh AND NOT locked.fails AS afresh,
+           CASE WHEN given.moved IS NOT NULL THEN given.moved_step END AS moved_step,
+           given.end_reason, given.notes, given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
            locked.progressed, locked.continuing_job, given.redelivers,
            locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces) AS is_taken_over,

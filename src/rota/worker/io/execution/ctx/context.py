@@ -364,7 +364,8 @@ class Context(StepCalls):
             if fraction is not None and not -FRACTION_ROUNDING <= fraction <= 1 + FRACTION_ROUNDING:
                 self._host.warn(self.job, Mistake.PROGRESS_RANGE, PROGRESS_USAGE, None)
             steps = self._host.steps
-            self._host.last_progress = progress = Progress(progress, 0 if steps is None else steps.place_progress())
+            progress = Progress(progress, 0) if steps is None else steps.place_progress(progress)
+            self._host.last_progress = progress
         if step_should_stop() or self._host.should_stop() or not self._host.progressed(progress):
             raise LeaseLost(f"Job {self.job.id} must stop: it has lost its lease or was cancelled.")
         return _DONE
