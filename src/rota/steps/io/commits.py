@@ -89,6 +89,11 @@ class Commits:
         self.repeated[name] = self.joined[name].write
         return True
 
+    def uncertain_numbers(self) -> int:
+        """Returns a bit for each step that may rightly be missing: its transaction is open, or need not commit."""
+        joined = list(self.joined.values())
+        return sum({1 << one.write.number for one in joined if not one.must_commit or is_in_transaction(one.conn)})
+
     def note_failure(self) -> None:
         """Records that the handler receives the failure of a step, which it may answer with a rollback."""
         for one in list(self.joined.values()):

@@ -46,6 +46,7 @@ class RecordingBackend:
         position = context._queue_calls().next_position(run.preceding_step())
         if run.lacks_stored_steps:
             run.use_stored_steps((await run.services.load(blocking=False)).steps)
+        await run.before_recorded_call(blocking=False)
         return await self.backend.once(sent, run.recorded_call(asked, sent, position), conn=conn)
 
     def submit_sync(self, asked: Request, sent: Request, *, conn: Any) -> Reply:
@@ -61,6 +62,8 @@ class RecordingBackend:
         position = context._queue_calls().next_position(run.preceding_step())
         if run.lacks_stored_steps:
             run.use_stored_steps(self._load_sync(run))
+        if run.services.runs_alone or not in_event_loop():
+            run_without_loop(run.before_recorded_call(blocking=True))
         return self.backend.once_sync(sent, run.recorded_call(asked, sent, position), conn=conn)
 
     def _load_sync(self, run: StepRun) -> Sequence[Step]:
