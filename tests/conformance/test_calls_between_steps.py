@@ -149,6 +149,36 @@ async def test_only_a_replay_with_a_different_call_fails(program, monkeypatch):
     assert sorted(text.split()[0] for text in program.mails) == mails
 
 
+async def test_a_keyed_call_may_differ_only_in_its_other_arguments(program):
+    app, mail, runs = program.app, program.mail, itertools.count()
+
+    @app.job
+    async def random_enqueue(ctx):
+        await mail.using(dedupe=rota.forever_key(str(uuid4()))).aenqueue("random")
+        await ctx.sleep("pause", 3600)
+
+    @app.job
+    async def random_message(ctx):
+        await ctx.step("start", lambda: None)
+        await app.send(ctx.id, "chat", "hello", key=str(uuid4()))
+        await ctx.sleep("pause", 3600)
+
+    @app.job
+    async def same_keys(ctx):
+        await ctx.step("start", lambda: None)
+        run = next(runs)
+        for key in ["a", "b"][:: 1 if run % 2 else -1]:
+            await mail.using(dedupe=rota.forever_key(key)).aenqueue(f"{key} {run}")
+        await app.send(ctx.id, "chat", run, key="once")
+        await app.signal(ctx.id, "go", run)
+        await ctx.sleep("pause", 3600)
+
+    jobs = await program.run(random_enqueue, random_message, same_keys)
+    assert [job.state for job in jobs] == ["failed", "failed", "done"]
+    assert all("ctx.spawn" in job.error for job in jobs[:2])
+    assert sorted(program.mails) == ["a 0", "b 0", "random"]
+
+
 @pytest.mark.ci
 async def test_a_retry_repeats_only_the_calls_after_the_steps_that_it_repeats(program, caplog):
     app, mail, rounds = program.app, program.mail, []

@@ -2,7 +2,7 @@
 
 A call is known by the step that precedes it and by its arguments. It gets the reply of an equal call of an earlier run,
 and each record serves one call of a run. So branches may enqueue in any order. The position of a call only shows that
-a replay has made a different one.
+a replay has made a different one. That is allowed if its keys are the same, because they decide what it repeats.
 
 A record counts only if it is as new as the outcome of its step. A step that runs again, after `rota.Again` or a manual
 retry, is therefore followed by new calls, in whichever database their records are.
@@ -83,6 +83,7 @@ class RecordedCall(Struct, frozen=True):
         digest: The result of `digest_of`.
         since: The first run whose records count.
         is_strict: Whether it is an error if an earlier run has made a different call at this position.
+        keys: The result of `keys_of`.
         reply: Its result, if it has been made already.
     """
 
@@ -92,6 +93,7 @@ class RecordedCall(Struct, frozen=True):
     digest: str
     since: int
     is_strict: bool = False
+    keys: str | None = None
     reply: Reply | None = None
 
 
@@ -106,6 +108,21 @@ def digest_of(request: Request) -> str:
         parts = ["emit", request.type, json.loads(request.data), request.tenant]
     else:
         parts = [request.method, [_work_of(job) for job in request.jobs], request.then and _work_of(request.then)]
+    return _digest(parts)
+
+
+def keys_of(request: Request) -> str | None:
+    """Identifies the keys of a request that `has_keys`. Its other arguments may differ in a replay."""
+    if isinstance(request, Emit) or not has_keys(request):
+        return None
+    if isinstance(request, Send):
+        name, _value, *key = request.args
+        return _digest([request.method, request.job_id, name, *key])
+    keys = {(job.kind, job.tenant or "", job.dedupe.key, job.dedupe.word) for job in request.jobs if job.dedupe}
+    return _digest(sorted(map(json.dumps, keys)))
+
+
+def _digest(parts: Sequence[Any]) -> str:
     return hashlib.sha256(json.dumps(parts, sort_keys=True, default=str).encode()).hexdigest()[:32]
 
 
@@ -115,7 +132,7 @@ def _work_of(job: NewJob) -> list[Any]:
 
 
 def has_keys(request: Request) -> bool:
-    """Returns whether keys decide what a request repeats. Its other arguments may then differ in a replay."""
+    """Returns whether keys decide what a request repeats."""
     if isinstance(request, Send):
         return request.method == "signal" or (request.method == "send" and request.args[-1] is not None)
     if isinstance(request, Emit):
@@ -194,5 +211,5 @@ def different_call(request: Request, call: RecordedCall) -> StepError:
         advice = "Celery gives each call a new task ID, so make the call inside a step."
     return StepError(
         f"The {what} {where} does not match the call that an earlier run made there, so it was not made. "
-        f"Outside a step, every run must make the same calls with the same arguments. {advice}"
+        f"Outside a step, every run must make the same calls with the same arguments and keys. {advice}"
     )

@@ -9,6 +9,7 @@ CREATE TABLE :"schema".recorded_calls (
     position   integer NOT NULL,  -- among that run's calls after the step, from 0
     after_step text COLLATE "C" NOT NULL,  -- empty before the first step
     digest     text COLLATE "C" NOT NULL,  -- of the arguments
+    keys       text COLLATE "C",  -- a digest of the call's keys, if they decide what it repeats
     reply      text,  -- JSON. Null if the call has failed.
     proof      uuid,  -- the call counts only if this job or event exists, because it may have been rolled back
     CONSTRAINT recorded_calls_pkey PRIMARY KEY (job_id, after_step, position, digest)
@@ -38,11 +39,11 @@ END
 $$;
 
 -- Returns the reply of an earlier run's equal call, which this run thereby uses up. Otherwise it adds a row for the
--- reply, unless the call `is_strict` and an earlier run has made another one in its place. A rollback undoes either.
--- It waits for an open transaction in which an earlier run has made the call.
+-- reply, unless the call `is_strict` and an earlier run has made another one in its place, and none with its keys.
+-- A rollback undoes either. It waits for an open transaction in which an earlier run has made the call.
 CREATE FUNCTION :"schema".begin_call(
     of_job uuid, of_epoch bigint, of_step text, of_position integer, of_digest text, since bigint, is_strict boolean,
-    OUT earlier text, OUT differs boolean
+    of_keys text, OUT earlier text, OUT differs boolean
 ) LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 BEGIN
     differs := false;
@@ -68,14 +69,19 @@ BEGIN
         differs := earlier IS NULL AND is_strict AND EXISTS (
             SELECT FROM :"schema".recorded_calls AS c
             WHERE (c.job_id, c.after_step, c.position) = (of_job, of_step, of_position) AND c.epoch < of_epoch
-              AND c.digest <> of_digest AND :"schema".call_counts(c, since));
+              AND c.digest <> of_digest AND (c.keys = of_keys) IS NOT TRUE AND :"schema".call_counts(c, since));
+        IF differs AND of_keys IS NOT NULL THEN
+            differs := NOT EXISTS (
+                SELECT FROM :"schema".recorded_calls AS c
+                WHERE (c.job_id, c.after_step, c.keys) = (of_job, of_step, of_keys) AND :"schema".call_counts(c, since));
+        END IF;
         IF earlier IS NOT NULL OR differs THEN
             RETURN;
         END IF;
     END IF;
 
-    INSERT INTO :"schema".recorded_calls AS c (job_id, epoch, position, after_step, digest)
-    VALUES (of_job, of_epoch, of_position, of_step, of_digest)
+    INSERT INTO :"schema".recorded_calls AS c (job_id, epoch, position, after_step, digest, keys)
+    VALUES (of_job, of_epoch, of_position, of_step, of_digest, of_keys)
     ON CONFLICT ON CONSTRAINT recorded_calls_pkey DO UPDATE SET epoch = greatest(c.epoch, of_epoch), proof = NULL
     RETURNING c.reply INTO earlier;
 END

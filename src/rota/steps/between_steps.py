@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 
 from rota.errors import JobEnded, StepFailed
-from rota.queue.recorded_calls import Request, has_keys
 from rota.queue.steps import Step
 
 
@@ -27,15 +26,14 @@ def first_run_that_counts(
     return min([step.epoch for step in stored.values() if step.epoch is not None], default=None)
 
 
-def must_match(request: Request, *, is_replaying: bool, error: BaseException | None, may_be_reordered: bool) -> bool:
+def must_match(*, is_replaying: bool, error: BaseException | None, may_be_reordered: bool) -> bool:
     """Returns whether a request must equal the one that an earlier run has made in its place.
 
     Args:
-        request: The request.
         is_replaying: Whether stored steps lie ahead. After the last one, a run may go another way, as any retry may.
         error: The exception that the task is handling. Only that of a step or a join recurs in every run.
         may_be_reordered: Whether concurrent branches make calls here, and the last run may have ended between them.
     """
     if error is not None and not isinstance(error, StepFailed | JobEnded):
         return False
-    return is_replaying and not may_be_reordered and not has_keys(request)
+    return is_replaying and not may_be_reordered

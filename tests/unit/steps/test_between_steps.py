@@ -2,8 +2,6 @@
 
 import pytest
 
-from rota.queue.job import NewJob, open_key
-from rota.queue.recorded_calls import Enqueue
 from rota.queue.steps import Step, StepState, StepType
 from rota.steps.between_steps import first_run_that_counts, must_match
 from rota.steps.tries import step_failed
@@ -26,13 +24,12 @@ def test_a_record_must_be_as_new_as_the_outcome_that_it_follows(after_step, rece
 
 
 def test_a_call_must_match_only_where_every_run_goes_the_same_way():
-    def must(job=NewJob("mail"), **changes):  # noqa: B008
+    def must(**changes):
         facts = {"is_replaying": True, "error": None, "may_be_reordered": False} | changes
-        return must_match(Enqueue("enqueue", [job]), **facts)
+        return must_match(**facts)
 
     assert must()
     assert must(error=step_failed(Step("a", StepType.STEP, StepState.FAILED, error="no", error_class="OSError")))
     assert not must(error=OSError())
     assert not must(is_replaying=False)
     assert not must(may_be_reordered=True)
-    assert not must(NewJob("mail", dedupe=open_key("k")))

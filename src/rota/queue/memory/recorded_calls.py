@@ -14,6 +14,7 @@ class _Record:
     epoch: int
     position: int
     digest: str
+    keys: str | None
     reply: Reply
 
 
@@ -38,6 +39,8 @@ class MemoryRecordedCalls:
             record = min(equal, key=lambda one: (one.position != call.position, one.position))
             record.epoch, record.position = epoch, call.position
             return record.reply
+        if call.keys is not None and any(one.keys == call.keys and one.epoch >= call.since for one in records):
+            return None
         if call.is_strict and any(record.position == call.position for record in unused):
             raise different_call(request, call)
         return None
@@ -48,6 +51,6 @@ class MemoryRecordedCalls:
 
     def add(self, call: RecordedCall, reply: Reply) -> Reply:
         """Records a call, and returns its reply as it is stored."""
-        record = _Record(call.lease.epoch, call.position, call.digest, structs.replace(reply, proof=None))
+        record = _Record(call.lease.epoch, call.position, call.digest, call.keys, structs.replace(reply, proof=None))
         self._records[call.lease.job_id, call.after_step].append(record)
         return record.reply

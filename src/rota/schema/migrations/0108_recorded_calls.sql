@@ -7,6 +7,7 @@ CREATE TABLE :"schema".recorded_calls (
     position   integer NOT NULL,  -- among that run's calls after the step, from 0
     after_step text COLLATE "C" NOT NULL,  -- empty before the first step
     digest     text COLLATE "C" NOT NULL,  -- of the arguments
+    keys       text COLLATE "C",  -- a digest of the call's keys, if they decide what it repeats
     reply      text,  -- JSON. Null if the call has failed.
     proof      uuid,  -- the call counts only if this job or event exists, because it may have been rolled back
     CONSTRAINT recorded_calls_pkey PRIMARY KEY (job_id, after_step, position, digest)

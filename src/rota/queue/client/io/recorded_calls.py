@@ -83,8 +83,8 @@ def once_on_sync(backend: Any, request: Request, call: RecordedCall, *, conn: An
 
 
 def _begin_args(call: RecordedCall) -> tuple[Any, ...]:
-    lease = call.lease
-    return str(lease.job_id), lease.epoch, call.after_step, call.position, call.digest, call.since, call.is_strict
+    place = str(call.lease.job_id), call.lease.epoch, call.after_step, call.position
+    return *place, call.digest, call.since, call.is_strict, call.keys
 
 
 def _end_args(call: RecordedCall, reply: Reply) -> tuple[Any, ...]:
