@@ -1,9 +1,11 @@
 """Handlers that run commands on exec servers: the outcomes of their jobs, and how many jobs are claimed."""
 
 import asyncio
+import threading
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Any
 
 import asyncpg
@@ -101,6 +103,39 @@ async def test_async_and_sync_handlers_can_run_commands(migrated_dsn: str) -> No
             jobs.append(await bench.app.enqueue(both))
             results = [(await bench.wait_until_ended(job.id)).result for job in jobs]
         assert results == ["9000", '"hello"', '"a b"']
+
+
+@pytest.mark.parametrize("how", ["task", "step", "app", "process"])
+async def test_a_job_that_waits_for_its_own_slot_fails(migrated_dsn: str, how: str) -> None:
+    async def nested(ctx: rota.Context) -> None:
+        caller = bench.app if how == "app" else ctx
+        async with caller.exec("hang") as outer:
+            await outer.started()
+            inner = partial(caller.run, "say", wait_s=0.1)
+            await (ctx.step("inner", inner) if how == "step" else inner())
+
+    async with StandIn(COMMANDS, slots=1) as server, bench_of(migrated_dsn, server) as bench:
+        task, options = (two_threads, {"isolation": "process"}) if how == "process" else (nested, {})
+        bench.app.job("nested", max_tries=2, retry=rota.Fixed(0.01), **options)(task)
+        async with bench.working():
+            job = await bench.app.enqueue("nested")
+            await bench.wait_until_ended(job.id)
+        status = await bench.app.status(job)
+        assert status.state == "failed" and "own commands held every slot for say" in status.error
+
+
+def two_threads(ctx: rota.Context) -> None:
+    def hang() -> None:
+        with suppress(rota.RotaError):
+            ctx.run_sync("hang")
+
+    threading.Thread(target=hang, daemon=True).start()
+    while True:
+        try:
+            ctx.run_sync("say", wait_s=0.1)
+        except rota.NoSlot as error:
+            if "own commands" in str(error):
+                raise
 
 
 async def test_a_want_carries_the_jobs_priority_tenant_and_id(migrated_dsn: str) -> None:

@@ -11,11 +11,13 @@ import pytest
 
 from rota.errors import ExecFailed, ExecLost, ExecRefused, ExecStopped, NoSlot
 from rota.interfaces.commands import Call
+from rota.interfaces.machines import Attempt
 from rota.io.run_command import run_buffered
 from rota.slots.client.address import Address
 from rota.slots.client.io.client import ClientOptions, SlotClient
 from rota.slots.messages import Cancel, Decline, EndedBy, Job, Receipt, Unwant, Want
 from rota.slots.server.io.server import ExecServer
+from rota.worker.completions.raised import postponement
 from tests.integration.slots.exec_stand_in import StandIn, Streams, cat, fail, hang, say
 from tests.integration.slots.real_exec_server import real_exec_server
 
@@ -281,6 +283,18 @@ async def test_no_slot_in_time_raises_with_a_retry_delay() -> None:
         with pytest.raises(NoSlot, match=r"offers speech.*cat, fail, hang, say"):
             await run(client, "speech", wait_s=0.1)
         await server.until(lambda: server.count(Unwant) == 1)
+        first.cancel()
+
+
+async def test_no_slot_is_an_error_only_if_the_job_itself_holds_the_slots() -> None:
+    own, other = Attempt(owner=("own", "1")), Attempt(owner=("other", "1"))
+    hanging = Call("hang", _attempt=own)
+    async with StandIn(COMMANDS, slots=1) as server, client_of(server) as client, client.exec(hanging) as first:
+        await first.started()
+        for attempt in (own, other):
+            with pytest.raises(NoSlot) as raised:
+                await run(client, "say", wait_s=0.01, _attempt=attempt)
+            assert (postponement(raised.value) is None) is (attempt is own)
         first.cancel()
 
 

@@ -95,6 +95,7 @@ class ExecReply(Struct, frozen=True, tag=True):
     message: str = ""
     after_s: float = 0.0
     waits: bool | None = None
+    uses_try: bool = False
 
 
 def request_message(number: int, call: Call, *, is_timed: bool = False) -> ExecRequest:
@@ -141,8 +142,10 @@ def reply_message(number: int, done: Completed) -> ExecReply:
 def error_message(number: int, error: Exception) -> ExecReply:
     """Returns the reply for a call that raised."""
     report = _report(error.receipt) if isinstance(error, ExecFailed) else None
-    after_s = error.after_s if isinstance(error, NotNow) else 0.0
-    return ExecReply(number, report=report, error=type(error).__name__, message=str(error), after_s=after_s)
+    name, text = type(error).__name__, str(error)
+    if isinstance(error, NotNow):
+        return ExecReply(number, error=name, message=text, after_s=error.after_s, uses_try=error._uses_try)
+    return ExecReply(number, report=report, error=name, message=text)
 
 
 def result_from_reply(message: ExecReply) -> Completed:
@@ -157,7 +160,9 @@ def result_from_reply(message: ExecReply) -> Completed:
     if issubclass(kind, ExecFailed):
         raise ExecFailed(message.message, receipt=message.report)
     if issubclass(kind, NotNow):
-        raise kind(message.message, after_s=message.after_s)
+        error = kind(message.message, after_s=message.after_s)
+        error._uses_try = message.uses_try
+        raise error
     raise kind(message.message)
 
 

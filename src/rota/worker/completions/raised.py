@@ -4,7 +4,7 @@ Exception groups are flattened. A chain (`raise … from`) is followed only to f
 left the handler decides.
 """
 
-from typing import Final
+from typing import Final, TypeGuard
 
 from rota.errors import NoRunner, NotNow
 from rota.interfaces.session_errors import session_causes
@@ -25,7 +25,7 @@ def raised_outcome(error: BaseException) -> HandlerOutcome | None:
     In a group that also has errors, only `Fail` does, so that no error is dropped without a record.
     """
     members = _members(error)
-    outcomes = [_outcome_of(member) for member, _ in members if isinstance(member, HandlerOutcome | Yielded | NotNow)]
+    outcomes = [_outcome_of(member) for member, _ in members if _is_outcome(member)]
     if not outcomes or all(isinstance(member, NotNow) for member, _ in members):
         return None
     first = _first(outcomes)
@@ -37,7 +37,7 @@ def postponement(error: BaseException) -> GiveBack | None:
     if is_rerun(error):
         return GiveBack(f"Another runner may succeed: {session_causes(error)[0]}", 0.0)
     members = [member for member, _ in _members(error)]
-    outcomes = [GiveBack(str(member), member.after_s) for member in members if isinstance(member, NotNow)]
+    outcomes = [GiveBack(str(member), member.after_s) for member in members if _postpones(member)]
     return max(outcomes, key=lambda outcome: outcome.after_s) if len(outcomes) == len(members) else None
 
 
@@ -59,11 +59,7 @@ def end_reason(error: BaseException) -> EndReason:
 
 def ancestries(error: BaseException) -> tuple[Ancestry, ...]:
     """Returns what `retry_on` and `fail_on` are matched against: the classes of each error and of its groups."""
-    errors = {
-        ancestry_of(member) | of_groups
-        for member, of_groups in _members(error)
-        if not isinstance(member, HandlerOutcome | Yielded | NotNow)
-    }
+    errors = {ancestry_of(member) | of_groups for member, of_groups in _members(error) if not _is_outcome(member)}
     return tuple(errors)
 
 
@@ -87,6 +83,14 @@ def _members(error: BaseException) -> list[tuple[BaseException, Ancestry]]:
         else:
             members.append((as_outcome(current), of_groups))
     return members
+
+
+def _postpones(member: BaseException) -> TypeGuard[NotNow]:
+    return isinstance(member, NotNow) and not member._uses_try
+
+
+def _is_outcome(member: BaseException) -> TypeGuard[HandlerOutcome | Yielded | NotNow]:
+    return isinstance(member, HandlerOutcome | Yielded) or _postpones(member)
 
 
 def _outcome_of(member: HandlerOutcome | Yielded | NotNow) -> HandlerOutcome:

@@ -76,6 +76,7 @@ class ExecRun:
         """Whether the call has failed before, or a server of its service is failing."""
         self.machine = ""
         """The exec server whose offer was accepted."""
+        self.accepted_at = 0.0
         self.trial: str | None = None
         """The resting exec server whose trial the call is."""
         self.verdicts: list[Verdict] = []

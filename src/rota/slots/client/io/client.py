@@ -34,6 +34,7 @@ from rota.slots.client.io.connection import Connection, NoBroker, SocketConnecti
 from rota.slots.client.io.endpoint import Endpoint
 from rota.slots.client.io.health import ServerHealth
 from rota.slots.client.io.legacy import LegacyConnection
+from rota.slots.client.own_slots import Held, blocks_itself
 from rota.slots.client.pool import Pool
 from rota.slots.client.requests import build_request
 from rota.slots.io.pipe_server import PipeError, Pipes
@@ -376,6 +377,7 @@ class SlotClient:
                     self._count_offer("taken")
                     self._stats.grant.observe((lease_clock() - self._runs[job_id].wanted_at,))
                     self._runs[job_id].machine = self._demand.machines[connection]
+                    self._runs[job_id].accepted_at = lease_clock()
                     self._send_job(self._connections[connection], self._runs[job_id])
                 case events.Requeue(job_id):
                     self._runs[job_id].requeue()
@@ -415,6 +417,14 @@ class SlotClient:
     def _no_slot(self, run: ExecRun, *, offered: bool) -> NoSlot:
         call = run.call
         wait_s = self._options.wait_s if call.wait_s is None else call.wait_s
+        if offered and self._blocks_itself(call, wait_s):
+            error = NoSlot(
+                f"No slot came in time: this job's own commands held every slot for {call.service} for {wait_s:g} s. "
+                "Run fewer of them at once, or give the exec servers more slots.",
+                after_s=NO_SLOT_WAIT_S,
+            )
+            error._uses_try = True
+            return error
         if offered:
             reason = f"every slot for {call.service} was taken for {wait_s:g} s"
         else:
@@ -422,6 +432,21 @@ class SlotClient:
         # The time that it has waited counts, so that a call with a short `wait_s` does not repeat its task more often.
         after_s = max(NO_OTHER_SLOT_WAIT_S, NO_SLOT_WAIT_S - wait_s) if offered and run.may_avoid else NO_SLOT_WAIT_S
         return NoSlot(f"No slot came in time: {reason}.", after_s=after_s)
+
+    def _blocks_itself(self, call: Call, wait_s: float) -> bool:
+        if self._demand.absent(call.service) or any(endpoint.pool.polled for endpoint in self._endpoints):
+            return False  # The number of slots is unknown.
+        held, now = [], lease_clock()
+        for run in self._runs.values():
+            connection = self._demand.placed_on(run.job_id)
+            if connection is not None and (hello := self._hellos.get(connection)) is not None:
+                held.append(Held(run.call._attempt.owner, hello.instance_id, run.call.service, now - run.accepted_at))
+        servers = [
+            Instance(hello.instance_id, hello.services, hello.waitgroups)
+            for hello in self._hellos.values()
+            if call.service not in hello.missing
+        ]
+        return blocks_itself(call._attempt.owner, call.service, wait_s, held=held, instances=servers)
 
     def unavailable_reason(self, service: str) -> str | None:
         """Explains why no connected exec server can run a service. Returns `None` if one can."""

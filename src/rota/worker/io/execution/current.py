@@ -7,6 +7,7 @@ from typing import Final
 from rota.errors import RotaError
 from rota.io.postgres import shortage
 from rota.queue import outcomes
+lazy from rota.interfaces.machines import Attempt
 lazy from rota.worker.io.execution.ctx.context import Context
 
 CURRENT: Final[ContextVar[Context | None]] = outcomes.CONTEXT
@@ -30,6 +31,12 @@ def current() -> Context:
             "an argument, or run the thread's function with contextvars.copy_context().run."
         )
     return context
+
+
+def current_attempt() -> Attempt:
+    """Describes an exec call through the app, which shares only its slots with the job that makes it."""
+    context = CURRENT.get()
+    return Attempt() if context is None else Attempt(owner=context._owner())
 
 
 def start_connection_wait() -> shortage.JobWait | None:
