@@ -126,6 +126,9 @@ class NotNow(RotaError):
         after_s: How many seconds the job waits before it may run again.
     """
 
+    _uses_try = False
+    """Whether the job itself is the cause, so that this counts as an ordinary error."""
+
     def __init__(self, message: str, *, after_s: Duration) -> None:
         super().__init__(message)
         self.after_s = to_seconds(after_s)
@@ -233,6 +236,7 @@ class NoSlot(NotNow, ExecError):
     """No slot became free within the call's `wait_s`, so the command did not run.
 
     Let it propagate: the job is requeued, and the try does not count. If it happens often, add slots.
+    The try does count if the job's own commands held every slot during the wait.
     """
 
 

@@ -41,7 +41,7 @@ from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings import Settings
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import KindOptions
-from rota.worker.io.execution.current import CURRENT, start_connection_wait
+from rota.worker.io.execution.current import CURRENT, current_attempt, start_connection_wait
 from rota.worker.io.hooks.registry import Hooks
 lazy from rota.app.compute_clients import ComputeClients
 lazy from rota.app.worker_setup import new_worker
@@ -207,7 +207,7 @@ class App(Declarations):
         self, service: str, args: Args = (), *, stdin: Stdin | None = None, **options: Unpack[Options]
     ) -> AbstractAsyncContextManager[Run]:
         """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
-        return self._exec_servers.exec(call_of(service, args, stdin, **options))
+        return self._exec_servers.exec(call_of(service, args, stdin, _attempt=current_attempt(), **options))
 
     async def run(
         self, service: str, args: Args = (), *, input: Stdin | None = None, **options: Unpack[Options]
@@ -216,7 +216,8 @@ class App(Declarations):
 
         The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
         """
-        return await run_buffered(self._exec_servers, call_of(service, args, input, **options))
+        call = call_of(service, args, input, _attempt=current_attempt(), **options)
+        return await run_buffered(self._exec_servers, call)
 
     # Sessions on runners
 

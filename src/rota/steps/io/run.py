@@ -25,7 +25,7 @@ from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.progress import Progress, as_bitmap
-from rota.queue.recorded_calls import RecordedCall, Request, digest_of
+from rota.queue.recorded_calls import RecordedCall, Request, digest_of, keys_of
 from rota.queue.steps import (
     CANCELLED,
     FAILED,
@@ -192,14 +192,13 @@ class StepRun:
         job, replay, after_step = self.services.job, self._replay, self.preceding_step()
         stored = (self._stored_early or {}) if replay is None else replay.stored
         is_strict = must_match(
-            sent,
             is_replaying=bool(stored) if replay is None else replay.turns.is_replaying,
             error=sys.exception(),
             may_be_reordered=(job.tries > 1 or job._interrupted) and not self._is_handler(),
         )
         since = first_run_that_counts(after_step, received=self._received_epochs, stored=stored) or job.lease.epoch
         self._place_effect()
-        return RecordedCall(job.lease, after_step, position, digest_of(asked), since, is_strict)
+        return RecordedCall(job.lease, after_step, position, digest_of(asked), since, is_strict, keys_of(sent))
 
     def _is_handler(self) -> bool:
         """Returns whether the caller is the handler's own task or thread."""

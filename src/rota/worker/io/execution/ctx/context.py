@@ -425,7 +425,7 @@ class Context(StepCalls):
 
         Raises:
             NoSlot: No slot became free within `wait_s`. If the task does not catch this, the job is requeued for a
-                minute and no try is counted.
+                minute and no try is counted, unless its own commands held every slot.
             ExecFailed: The command failed.
             ExecLost: The connection to the exec server was lost.
             ExecRefused: The call is invalid. If the task does not catch this, the job fails without a retry.
@@ -617,7 +617,15 @@ class Context(StepCalls):
             (job.tries, job.max_tries) if step is None else (step.tries, step._max_tries or job.max_tries)
         )
         is_retry, may_repeat = max(tries, job.tries) > 1, not self._host.handler.kind.at_most_once
-        return Attempt(job.lease.epoch, is_retry=is_retry, is_last=tries >= max_tries, may_repeat=may_repeat)
+        return Attempt(
+            job.lease.epoch, is_retry=is_retry, is_last=tries >= max_tries, may_repeat=may_repeat, owner=self._owner()
+        )
+
+    def _owner(self) -> tuple[str, ...]:
+        """Identifies this run, and the caller's step if there is one."""
+        run = str(self.job.id), str(self.job.lease.epoch)
+        step = None if self._host.steps is None else self._host.steps.current
+        return run if step is None else (*run, step.name)
 
 
 def _ignore(_kept: bool) -> None:
