@@ -1,18 +1,17 @@
 """A batch waits for the jobs that hold the keys of its jobs, unless that wait may never end."""
 
-import asyncio
-
 import pytest
 
 import rota
 from rota.queue.job import NewJob, Outcome, State, forever_key, open_key, queued_key
-from rota.queue.placeholders import PAUSE_S_MAX, UNCHANGED_REPEATS_MAX
-from rota.queue.steps import Join, Sleep, Wait
+from rota.queue.placeholders import PATIENCE
+from rota.queue.steps import Join, Receive, Sleep, Wait
 from tests.conformance.apps import app_on, draining
 from tests.conformance.endings import ENDINGS, end
 from tests.conformance.step_calls import started, suspend, write
 from tests.conformance.test_batch_results import reader_of, results_of
 
+PATIENCE_S = PATIENCE.total_seconds()
 KEYS = [
     open_key("k"),
     queued_key("k"),
@@ -113,19 +112,36 @@ async def again(queue, job_id, **options):
     await queue.finish_one(await queue.claim_one(job_id), Outcome.AGAIN, **options)
 
 
-async def test_a_batch_waits_for_a_holder_that_pages_but_not_for_one_that_loops(queue):
+async def an_hour_passes(queue):
+    """Also makes the first poll of each batch that much older, because PostgreSQL times a poll with its own clock."""
+    queue.advance(PATIENCE_S + 1)
+    if queue.memory is None:
+        await queue.inner.database.fetch(
+            "UPDATE rota.batches SET first_polled_at = first_polled_at - $1::interval", PATIENCE
+        )
+
+
+async def keeps_polling(queue, batch_id, job_id):
+    await reader_of(queue).polled(batch_id, job_id)
+    await an_hour_passes(queue)
+    await reader_of(queue).polled(batch_id, job_id)
+
+
+async def test_a_batch_waits_for_a_holder_that_repeats_for_an_hour(queue):
     holder = await queue.add(dedupe=open_key("k"))
     batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")))
-    for _ in range(UNCHANGED_REPEATS_MAX - 1):
+    await an_hour_passes(queue)
+    for _ in range(30):
         await again(queue, holder)
-    await again(queue, holder, payload='{"page": 2}')
-    await again(queue, holder, progress='{"fraction": 0.5}')
+    queue.advance(PATIENCE_S - 60)
+    await again(queue, holder)
     assert not await has_ended(queue, batch_id)
 
+    queue.advance(120)
     await again(queue, holder)
     (entry,) = await results_of(queue, batch_id)
     assert entry.state is State.FAILED
-    assert f"job {holder}, which holds its key: that job repeats with rota.Again" in entry.error
+    assert f"job {holder}, which holds its key: that job has been repeating with rota.Again" in entry.error
     assert await has_ended(queue, batch_id)
 
     await queue.retry(entry.id)
@@ -134,24 +150,57 @@ async def test_a_batch_waits_for_a_holder_that_pages_but_not_for_one_that_loops(
     assert await outcomes(queue, batch_id) == [(State.DONE, 7)]
 
 
-async def test_a_long_pause_ends_the_wait_also_if_the_holder_has_left_its_work_to_a_duplicate(queue):
+async def test_repeating_ends_the_wait_also_if_the_holder_has_left_its_work_to_a_duplicate(queue):
     key = rota.replace_key("k")
     holder = await queue.add(dedupe=key)
     batch_id, _ = await queue.add_batch(NewJob("work", dedupe=key))
     lease = await queue.claim_one(holder)
     duplicate = await queue.add(dedupe=key)
     await queue.finish_one(lease, Outcome.RETRY, error="Not yet")
-    await again(queue, duplicate, wait_s=2 * PAUSE_S_MAX)
+    await again(queue, duplicate, wait_s=2 * PATIENCE_S)
+    assert not await has_ended(queue, batch_id)
+    queue.advance(2 * PATIENCE_S)
+    await again(queue, duplicate)
     assert await outcomes(queue, batch_id) == [(State.FAILED, None)]
 
 
-@pytest.mark.parametrize(("step", "state"), [(Wait, State.FAILED), (Sleep, State.QUEUED)])
-async def test_a_batch_waits_for_its_creator_unless_that_waits_for_a_signal(queue, step, state):
+@pytest.mark.parametrize(
+    ("steps", "state"),
+    [
+        (["signal"], State.FAILED),
+        (["message"], State.FAILED),
+        (["timed signal"], State.QUEUED),
+        (["timed message"], State.QUEUED),
+        (["sleep"], State.QUEUED),
+        (["signal", "sleep"], State.QUEUED),
+    ],
+)
+async def test_a_batch_waits_for_its_creator_unless_only_a_sender_can_wake_that(queue, steps, state):
     lease = await started(queue, dedupe=open_key("k"))
     batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")), created_by=lease.job_id)
-    await write(queue, step(lease, "end", 1, 60.0))
-    await suspend(queue, lease, "end")
+    writes = {
+        "signal": Wait(lease, "signal", 1),
+        "message": Receive(lease, "message", 1, "topic"),
+        "timed signal": Wait(lease, "timed signal", 1, 60.0),
+        "timed message": Receive(lease, "timed message", 1, "topic", 60.0),
+        "sleep": Sleep(lease, "sleep", 2, 60.0),
+    }
+    for name in steps:
+        await write(queue, writes[name])
+    await suspend(queue, lease, *steps)
     assert await outcomes(queue, batch_id) == [(state, None)]
+
+
+async def test_a_batch_waits_for_a_creator_that_polls_it_for_an_hour(queue):
+    creator = (await started(queue, dedupe=open_key("k"))).job_id
+    batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")), created_by=creator)
+    await an_hour_passes(queue)
+    for _ in range(3):
+        await reader_of(queue).polled(batch_id, creator)
+    assert not await has_ended(queue, batch_id)
+    await keeps_polling(queue, batch_id, creator)
+    (entry,) = await results_of(queue, batch_id)
+    assert "that job waits for the batch" in entry.error
 
 
 @pytest.mark.parametrize("polls", [False, True])
@@ -160,7 +209,7 @@ async def test_the_next_job_of_a_waiting_creators_key_runs_outside_the_batch(que
     jobs = NewJob("plain"), NewJob("work", dedupe=queued_key("k")), NewJob("plain")
     batch_id, (_, successor, _) = await queue.add_batch(*jobs, created_by=lease.job_id)
     if polls:
-        await reader_of(queue).polled(batch_id, lease.job_id)
+        await keeps_polling(queue, batch_id, lease.job_id)
     else:
         await write(queue, Wait(lease, "end", 1))
         await suspend(queue, lease, "end")
@@ -174,11 +223,11 @@ async def test_a_batch_does_not_wait_for_a_job_that_joins_its_polling_creator(qu
     parent, child = await started(queue, dedupe=open_key("k")), await started(queue)
     batch_id, _ = await queue.add_batch(NewJob("work", dedupe=open_key("k")), created_by=child.job_id)
     if polls_first:
-        await reader_of(queue).polled(batch_id, child.job_id)
+        await keeps_polling(queue, batch_id, child.job_id)
     await write(queue, Join(parent, "all", 1, (child.job_id,)))
     await suspend(queue, parent, "all")
     assert await has_ended(queue, batch_id) == polls_first
-    await reader_of(queue).polled(batch_id, child.job_id)
+    await keeps_polling(queue, batch_id, child.job_id)
     assert await outcomes(queue, batch_id) == [(State.FAILED, None)]
 
 
@@ -186,32 +235,49 @@ async def test_one_of_two_batches_stops_waiting_for_the_creator_of_the_other(que
     first, second = [(await started(queue, dedupe=open_key(key))).job_id for key in "ab"]
     of_first, _ = await queue.add_batch(NewJob("work", dedupe=open_key("b")), created_by=first)
     of_second, _ = await queue.add_batch(NewJob("work", dedupe=open_key("a")), created_by=second)
-    await reader_of(queue).polled(of_first, first)
-    await reader_of(queue).polled(of_second, first)
+    await keeps_polling(queue, of_first, first)
+    await keeps_polling(queue, of_second, first)
     assert not await has_ended(queue, of_first)
-    await reader_of(queue).polled(of_second, second)
+    await keeps_polling(queue, of_second, second)
     assert await has_ended(queue, of_first) != await has_ended(queue, of_second)
 
 
-async def test_a_task_that_holds_a_key_of_its_own_batch(target):
-    app, seen = app_on(target), {}
+async def test_a_task_that_holds_a_key_of_its_own_batch_may_look_at_it(target):
+    app, seen = app_on(target), []
 
     @app.task
-    async def crawl(page: str, polls: bool = False) -> str:
-        if page != "leaf":
+    async def crawl(page: str) -> str:
+        if page == "root":
             links = [crawl.using(dedupe=open_key(link)).new(link) for link in ("leaf", page)]
-            batch = await app.enqueue_batch(links[polls:], then=report.new(page))
-            while polls and (await app.batch_status(batch.id)).open:
-                await asyncio.sleep(0.01)
+            batch = await app.enqueue_batch(links, then=report.new())
+            assert (await app.batch_status(batch.id)).open
         return page
 
     @app.task
-    async def report(page: str) -> None:
-        seen[page] = [one.result or one.error async for one in rota.current().batch_results()]
+    async def report() -> None:
+        seen.extend([one.result or one.error async for one in rota.current().batch_results()])
 
     async with draining(app) as drain:
-        for page in ("returns", "polls"):
-            await app.enqueue(crawl.using(dedupe=open_key(page)).new(page, polls=page == "polls"))
+        await app.enqueue(crawl.using(dedupe=open_key("root")).new("root"))
         await drain()
-    assert seen["returns"] == ["leaf", "returns"]
-    assert "that job waits for the batch" in seen["polls"][0]
+    assert seen == ["leaf", "root"]
+
+
+@pytest.mark.parametrize(("polls", "state"), [(False, State.DONE), (True, State.FAILED)])
+async def test_a_look_that_is_replayed_after_a_long_sleep_is_no_polling(polls, state):
+    app, batches = app_on(None), []
+
+    @app.task
+    async def crawl() -> None:
+        ctx = rota.current()
+        batch = await app.enqueue_batch([crawl.using(dedupe=open_key("k")).new()])
+        batches.append(batch.id)
+        await app.batch_status(batch.id)
+        await ctx.sleep("long", 2 * PATIENCE_S)
+        if polls:
+            await app.batch_status(batch.id)
+
+    async with draining(app) as drain:
+        await app.enqueue(crawl.using(dedupe=open_key("k")).new())
+        await drain(for_s=3 * PATIENCE_S)
+        assert [one.state for one in await app.batch_results(batches[0])] == [state]

@@ -1,5 +1,6 @@
 """Retention keeps what other jobs and manual retries still need, or the caller is told."""
 
+import asyncpg
 import pytest
 
 import rota
@@ -74,6 +75,8 @@ async def test_a_key_keeps_the_outcome_of_its_deleted_job(queue, way, result):
     assert (await write(queue, Spawn(lease, "once", 1, NewJob("once", dedupe=KEY)))).child_id == holder
     assert await join(queue, lease, [holder]) is StepState.DONE
     assert [(one.kind, one.state, one.result) for one in await joined(queue, lease)] == [("once", ENDINGS[way], result)]
+    answer = (await queue.call("results", [holder]))[holder]
+    assert (answer.kind, answer.state, answer.result) == ("once", ENDINGS[way], result)
 
     dependent = await queue.add("later", after=(holder,))
     if result is None:
@@ -81,6 +84,20 @@ async def test_a_key_keeps_the_outcome_of_its_deleted_job(queue, way, result):
     else:
         queue.advance(1)
         await queue.claim_one(dependent, kind="later")
+
+
+async def test_only_a_role_that_reads_jobs_gets_a_kept_result(stored, pool_of):
+    database = await pool_of(stored)
+    await empty(database)
+    holder = await deleted_holder(Queue(Store(database)), "success with a result")
+    connection = await asyncpg.connect(stored.dsn)
+    try:
+        await connection.execute("BEGIN; GRANT USAGE ON SCHEMA rota TO pg_monitor; SET LOCAL ROLE pg_monitor")
+        assert await connection.fetchval("SELECT result FROM rota.kept_result($1)", holder) is None
+        await connection.execute("RESET ROLE; GRANT SELECT ON rota.jobs TO pg_monitor; SET LOCAL ROLE pg_monitor")
+        assert await connection.fetchval("SELECT result FROM rota.kept_result($1)", holder) == "7"
+    finally:
+        await connection.close()
 
 
 async def test_the_outcome_goes_with_its_key(queue):
@@ -91,6 +108,7 @@ async def test_the_outcome_goes_with_its_key(queue):
     with pytest.raises(EnqueueError, match="does not exist"):
         await queue.add("later", after=(holder,))
     assert isinstance(await write(queue, Join(await started(queue), "all", 1, (holder,))), Rejected)
+    assert await queue.call("results", [holder]) == {}
 
 
 async def test_a_job_that_is_deleted_by_hand_leaves_no_result(stored, pool_of):

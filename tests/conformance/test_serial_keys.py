@@ -7,6 +7,7 @@ from rota.queue.job import Outcome, State
 from rota.queue.memory.duplicates import HANDOVERS_MAX, REPLACED
 from rota.queue.new_job import build_job
 from rota.queue.steps import Join, Rejected, Succeeded
+from tests.conformance.apps import app_on, draining
 from tests.conformance.endings import ENDINGS, end
 from tests.conformance.test_duplicates import MERGE, QUEUED, REPLACE, add, run_all
 from tests.conformance.test_start_conditions import admit, start, start_only
@@ -189,7 +190,9 @@ async def test_a_job_cannot_wait_for_the_next_job_of_its_own_key(queue, through)
     second = await add(queue, "2", REPLACE, order_key="o")
     options = {"after": {"after": [second]}, "order_key": {"order_key": "o"}}
     awaited = await add(queue, "report", **options[through]) if through else second
-    cause = f"job {second} cannot start before job {lease.job_id} has ended"
+    reason = " because they share their order key" if through == "order_key" else ""
+    way = f"job {awaited}, which waits for job {second}{reason}" if through else f"job {second}"
+    cause = f"would wait for {way}, which waits for job {lease.job_id} because they share their unique key. Give"
     assert cause in await refusal_of_join(queue, lease, awaited)
     with pytest.raises(rota.RotaError, match=cause):
         await queue.call("await_result", lease.job_id, awaited)
@@ -207,9 +210,47 @@ async def test_a_job_cannot_wait_for_it_through_a_child(queue, first):
         await queue.call("await_result", parent.job_id, child.job_id)
     else:
         assert await refusal_of_join(queue, *waits[0]) is None
-    assert "could never end" in await refusal_of_join(queue, *waits[1])
+    assert "is circular" in await refusal_of_join(queue, *waits[1])
 
 
-async def refusal_of_join(queue, lease, awaited):
-    outcome = await write(queue, Join(lease, "join", 1, jobs=(awaited,)))
+@pytest.mark.parametrize("first_wait", ["join", "timed join", "timed result"])
+async def test_two_jobs_wait_for_the_next_job_of_each_others_key(queue, first_wait):
+    keys = [rota.queued_key(name) for name in "ab"]
+    a, b = [await start_only(queue, await add(queue, "1", key)) for key in keys]
+    next_a, next_b = [await add(queue, "2", key) for key in keys]
+    if first_wait == "timed result":
+        await queue.call("await_result", a.job_id, next_b, has_timeout=True)
+    else:
+        assert await refusal_of_join(queue, a, next_b, has_timeout=first_wait == "timed join") is None
+    cycle = (
+        f"this wait is circular: job {b.job_id} would wait for job {next_a}, "
+        f"which waits for job {a.job_id} because they share their unique key, which waits for job {next_b}, "
+        f"which waits for job {b.job_id} because they share their unique key. "
+        "Give two jobs that share a key different keys, or do not wait"
+    )
+    assert await refusal_of_join(queue, b, next_a) == (cycle if first_wait == "join" else None)
+
+
+async def test_a_wait_for_the_next_job_of_its_own_key_may_time_out(target):
+    app = app_on(target)
+
+    @app.task
+    async def sync(version: int) -> int:
+        ctx = rota.current()
+        if version == 1:
+            second = await ctx.spawn("next", sync.using(dedupe=QUEUED).new(2))
+            with pytest.raises(rota.ResultTimeout):
+                await app.result(second, timeout_s=0.01)
+            with pytest.raises(TimeoutError):
+                await ctx.join("join", [second], timeout_s=1)
+        return version
+
+    async with draining(app) as drain:
+        first = await app.enqueue(sync.using(dedupe=QUEUED).new(1))
+        await drain(for_s=5)
+        assert await app.result(first, timeout_s=0) == 1
+
+
+async def refusal_of_join(queue, lease, awaited, **options):
+    outcome = await write(queue, Join(lease, "join", 1, jobs=(awaited,), **options))
     return outcome.reason if isinstance(outcome, Rejected) else None

@@ -26,6 +26,7 @@ class ReferenceBatches(MemoryBatches):
         for batch_id in old:
             del self._batches[batch_id], self._follow_ups[batch_id]
             self._creators.pop(batch_id, None)
+            self._polls.pop(batch_id, None)
         for key in expired:
             holder, _ = self._enqueuer.throttled.pop(key)
             self._dependencies.key_outcomes.pop(holder, None)

@@ -67,7 +67,7 @@ lazy from rota.queue.client.io.database_client import DatabaseClient
 lazy from rota.queue.client.io.results import not_found
 lazy from rota.queue.client.io.routing import Router
 lazy from rota.queue.client.io.streams import read_stream, read_stream_sync
-lazy from rota.queue.io.batch_results import note_poll, read_results
+lazy from rota.queue.io.batch_results import read_results
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.recorder import StatsRecorder
@@ -82,6 +82,7 @@ lazy from rota.tasks.io.schedules import Schedules, SyncSchedules
 lazy from rota.webhooks.io.client import SyncWebhooks, Webhooks
 lazy from rota.webhooks.io.kind import is_configured
 lazy from rota.worker.handlers.handler import Handler
+lazy from rota.worker.io.execution.batch_polls import note_poll
 lazy from rota.worker.io.hooks.backend import MiddlewareBackend
 lazy from rota.worker.io.hooks.recording import RecordingBackend
 lazy from rota.worker.io.worker import Worker
@@ -643,6 +644,7 @@ class App(Declarations):
         check_limit(limit)
         batch_id, after = batch_id_of(batch_id), None if after is None else job_id_of(after)
         queue = await self._queue_with(batch=batch_id)
+        await note_poll(queue.batch_reader, batch_id)
         return await read_results(
             queue.batch_reader, batch_id, after=after, limit=limit, decode=self._registry.decode_result
         )
@@ -824,17 +826,17 @@ class App(Declarations):
             JobCancelled: The job was cancelled.
             ResultTimeout: The job did not end in time. It is not cancelled.
             JobNotFound: No job has this ID.
-            RotaError: A task calls this, and a unique key keeps the job from starting before that task has ended.
+            RotaError: A task calls this without a timeout, and a unique key makes the job wait for that task.
             DatabaseError: The database cannot be used.
         """
         if timeout_s != 0 and (running := CURRENT.get()):
-            await self._record_wait(running.job.id, job_id_of(job))
+            await self._record_wait(running.job.id, job_id_of(job), has_timeout=timeout_s is not None)
         return await self._backend.result(job_id_of(job), timeout_s=to_seconds(timeout_s))
 
-    async def _record_wait(self, running: JobId, awaited: JobId) -> None:
+    async def _record_wait(self, running: JobId, awaited: JobId, *, has_timeout: bool) -> None:
         # The wait itself outlasts an outage, and needs no privilege to write.
         with suppress(DatabaseError):
-            await (await self._backend.asked()).await_result(running, awaited)
+            await (await self._backend.asked()).await_result(running, awaited, has_timeout=has_timeout)
 
     def stream(self, job: UUID | str | Enqueued, *, offset: int = 0) -> AsyncIterator[StreamItem]:
         """Reads the values that a job emits with `ctx.emit`: `async for item in app.stream(job)`.
@@ -1243,7 +1245,9 @@ class SyncApp:
                 `App.result` apply too.
         """
         if timeout_s != 0 and (running := CURRENT.get()):
-            self._app._backend.wait_for(lambda: self._app._record_wait(running.job.id, job_id_of(job)))
+            self._app._backend.wait_for(
+                lambda: self._app._record_wait(running.job.id, job_id_of(job), has_timeout=timeout_s is not None)
+            )
         return self._app._backend.result_sync(job_id_of(job), timeout_s=to_seconds(timeout_s))
 
     def stream(self, job: UUID | str | Enqueued, *, offset: int = 0) -> Iterator[StreamItem]:

@@ -62,7 +62,7 @@ class BatchReader(Protocol):
         ...
 
     def polled(self, batch_id: BatchId, job_id: JobId) -> Awaitable[None]:
-        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
+        """Records that a job reads a batch. The batch stops waiting for a creator that keeps doing so."""
         ...
 
     def job_ids(self, batch_id: BatchId, *, after: JobId | None, limit: int | None) -> Awaitable[list[JobId]]:

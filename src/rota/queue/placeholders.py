@@ -1,25 +1,20 @@
 """When a batch stops waiting for the holder of a key. schema/batches.sql has the same rules."""
 
+from datetime import datetime, timedelta
 from typing import Final
 
 from rota.queue.steps import Dependency
 
-REPEATS_MAX: Final = 1000
-"""A batch waits for fewer repetitions than this of a holder that raises `rota.Again`."""
-UNCHANGED_REPEATS_MAX: Final = 20
-"""From this repetition on, each must have a new payload or new progress."""
-PAUSE_S_MAX: Final = 3600.0
-"""A batch waits only for a repetition with a shorter delay."""
+PATIENCE: Final = timedelta(hours=1)
+"""How long a holder may go on repeating with `rota.Again`, or polling the batch that it has added."""
 
-REPEATS: Final = "that job repeats with rota.Again, and may never end"
+REPEATS: Final = "that job has been repeating with rota.Again for over an hour"
 WAITS_FOR_BATCH: Final = "that job waits for the batch, or for a job that does"
 
 
-def repeats_max(*, pause_s: float, has_changed: bool) -> int:
-    """Returns the number of repetitions from which one of this kind ends the wait."""
-    if pause_s >= PAUSE_S_MAX:
-        return 1
-    return REPEATS_MAX if has_changed else UNCHANGED_REPEATS_MAX
+def seems_endless(since: datetime, at: datetime) -> bool:
+    """Returns whether a job that has been repeating or polling since that time may never stop."""
+    return at > since + PATIENCE
 
 
 def stopped_waiting(holder: Dependency, cause: str) -> str:

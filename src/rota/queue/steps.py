@@ -255,6 +255,7 @@ class Join(_Write, frozen=True, gc=False, tag=True):
 
     jobs: tuple[JobId, ...]
     raises: bool = False
+    has_timeout: bool = False
 
 
 class Order(_Write, frozen=True, gc=False, tag=True):

@@ -2,7 +2,7 @@
 --
 -- In place of the dropped duplicate, the batch gets a job that never runs and ends as the holder does. So every count,
 -- list and result of the batch includes it, and cancelling it leaves the holder alone. Its only dependency has the type
--- duplicate, and is recognized by batch_repeats. If its wait may never end, it fails with the cause.
+-- duplicate, and is marked with is_placeholder. If its wait may never end, it fails with the cause.
 
 -- Adds the placeholder for a duplicate, with the id that the duplicate would have had.
 CREATE FUNCTION :"schema".add_placeholder(new_id uuid, job :"schema".new_job, payload jsonb, holder uuid, clock timestamptz)
@@ -14,8 +14,8 @@ BEGIN
     VALUES (new_id, job.kind, payload, :notes_of(job), coalesce(job.priority, 0), job.tenant, job.tenant_from, job.queue,
             job.trace, job.baggage, job.parent_id, job.batch_id, clock, clock, :never, false);
     -- fill_dependency replaces this outcome, unless nothing is left of the holder.
-    INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, batch_repeats, kind, state, error)
-    VALUES (new_id, holder, 0, 'duplicate', 0, job.kind, 'failed',
+    INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, is_placeholder, kind, state, error)
+    VALUES (new_id, holder, 0, 'duplicate', true, job.kind, 'failed',
             format('Job %s, which holds its key, has been deleted, and its outcome is unknown', holder));
 END
 $$;
@@ -30,7 +30,7 @@ BEGIN
     -- The users of a tenant can read its jobs, so a job that gets another's result or error has none.
     UPDATE :"schema".open_jobs AS o SET tenant = NULL
     FROM :"schema".dependencies AS d
-    WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND NOT d.final
+    WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND NOT d.final
       AND (d.result <> 'null' OR d.error IS NOT NULL AND NOT d.other_tenant)
       AND o.id BETWEEN d.job_id AND d.job_id AND o.tenant IS NOT NULL AND o.tenant IS DISTINCT FROM coalesce(
           (SELECT j.tenant FROM (:job_by_id(jobs, d.awaited_id)) AS j),
@@ -41,7 +41,7 @@ BEGIN
                CASE WHEN d.other_tenant AND d.state <> 'done' AND NOT d.final
                     THEN 'Its duplicate, a job of another tenant, ended as ' || d.state ELSE d.error END AS error
         FROM :"schema".dependencies AS d
-        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND d.state IS NOT NULL
+        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND d.state IS NOT NULL
     ), ended AS (
         DELETE FROM :"schema".open_jobs AS o USING outcome WHERE o.id BETWEEN outcome.job_id AND outcome.job_id
         RETURNING o.*, outcome.*
@@ -70,41 +70,46 @@ BEGIN
             error = format('The batch has stopped waiting for %s, which holds its key: %s. Use another key, or enqueue '
                            'it outside the batch',
                            CASE WHEN d.other_tenant THEN 'a job of another tenant' ELSE 'job ' || d.awaited_id END, cause)
-        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NOT NULL AND d.state IS NULL
+        WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND d.state IS NULL
         RETURNING d.job_id
     )
     INSERT INTO :"schema".dependency_changes (job_id, is_dependent) SELECT failed.job_id, true FROM failed;
 END
 $$;
 
--- A job has raised rota.Again. Counts that for each placeholder that waits for it, also through further duplicates.
--- The limits and the cause are those of rota.queue.placeholders.
+-- Whether a job that has been repeating, or polling its batch, since that time may never stop. The limit and the causes
+-- are also in rota.queue.placeholders.
+CREATE FUNCTION :"schema".seems_endless(since timestamptz, at timestamptz) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT at > since + interval '1 hour'
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".seems_endless TO PUBLIC;
+
+-- A job has raised rota.Again. That concerns each placeholder that waits for it, also through further duplicates.
 CREATE FUNCTION :"schema".holder_repeats() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     -- Within the lease, so that it is also right for a time that a test has set.
-    clock       timestamptz := greatest(OLD.heartbeat_at, least(now(), OLD.lease_until));
-    repeats_max integer;
-    exceeded    uuid[];
+    clock    timestamptz := greatest(OLD.heartbeat_at, least(now(), OLD.lease_until));
+    exceeded uuid[];
 BEGIN
-    repeats_max := CASE WHEN NEW.run_after >= clock + interval '1 hour' THEN 1
-                        WHEN NEW.payload = OLD.payload AND NEW.again_progress IS NOT DISTINCT FROM OLD.again_progress THEN 20
-                        ELSE 1000 END;
     WITH RECURSIVE waiting(id) AS (
         SELECT NEW.id
         UNION
         SELECT d.job_id FROM waiting JOIN :"schema".dependencies AS d ON d.awaited_id BETWEEN waiting.id AND waiting.id
         WHERE d.type = 'duplicate' AND d.state IS NULL
-    ), counted AS (
-        UPDATE :"schema".dependencies AS d SET batch_repeats = d.batch_repeats + 1
+    ), placeholders AS (
+        SELECT d.job_id, d.repeats_since FROM :"schema".dependencies AS d
         WHERE d.job_id = ANY (ARRAY(SELECT waiting.id FROM waiting)) AND d.step = '' AND d.position = 0
-          AND d.batch_repeats IS NOT NULL AND d.state IS NULL
-        RETURNING d.job_id, d.batch_repeats
+          AND d.is_placeholder AND d.state IS NULL
+    ), begun AS (
+        UPDATE :"schema".dependencies AS d SET repeats_since = clock
+        WHERE d.job_id = ANY (ARRAY(SELECT p.job_id FROM placeholders AS p WHERE p.repeats_since IS NULL))
+          AND d.step = '' AND d.position = 0
     )
-    SELECT array_agg(counted.job_id) INTO exceeded FROM counted WHERE counted.batch_repeats >= repeats_max;
+    SELECT array_agg(p.job_id) INTO exceeded FROM placeholders AS p WHERE :"schema".seems_endless(p.repeats_since, clock);
     IF exceeded IS NOT NULL THEN
-        PERFORM :"schema".fail_placeholders(exceeded, 'that job repeats with rota.Again, and may never end');
+        PERFORM :"schema".fail_placeholders(exceeded, 'that job has been repeating with rota.Again for over an hour');
     END IF;
     RETURN NULL;
 END
@@ -112,15 +117,17 @@ $$;
 CREATE TRIGGER holder_repeats AFTER UPDATE OF again_epoch ON :"schema".open_jobs
     FOR EACH ROW WHEN (NEW.awaited AND NEW.again_epoch = NEW.lease_epoch) EXECUTE FUNCTION :"schema".holder_repeats();
 
--- The job that has added a batch, if it waits for the batch: it has polled it, or it waits for a signal or a message,
--- which the follow-up may be meant to send.
+-- The job that has added a batch, if it waits for the batch: it keeps polling it, or it waits without a time limit for a
+-- signal or a message, which the follow-up may be meant to send.
 CREATE FUNCTION :"schema".waiting_creator(of_batch uuid) RETURNS uuid LANGUAGE plpgsql STABLE STRICT AS $$
 BEGIN
     RETURN (SELECT o.id FROM :"schema".batches AS b JOIN :"schema".open_jobs AS o ON o.id BETWEEN b.created_by AND b.created_by
-            WHERE b.id = of_batch AND b.ended_at IS NULL AND (b.creator_polls OR EXISTS (
-                SELECT FROM :"schema".steps AS s
-                WHERE s.job_id = o.id AND s.suspended_epoch = o.lease_epoch AND s.type IN ('wait', 'receive')
-                  AND s.state = 'waiting')));
+            WHERE b.id = of_batch AND b.ended_at IS NULL
+              AND (:"schema".seems_endless(b.first_polled_at, b.last_polled_at)
+                   OR o.run_after = :never AND o.key_stage IS NULL AND EXISTS (
+                       SELECT FROM :"schema".steps AS s
+                       WHERE s.job_id = o.id AND s.suspended_epoch = o.lease_epoch AND s.type IN ('wait', 'receive')
+                         AND s.state = 'waiting')));
 END
 $$;
 
@@ -133,7 +140,7 @@ BEGIN
         UNION
         SELECT o.id, o.batch_id, o.serial_key, o.serial_turn FROM waiting CROSS JOIN LATERAL (
             SELECT d.job_id FROM :"schema".dependencies AS d
-            WHERE d.awaited_id = waiting.id AND d.state IS NULL AND d.type <> 'spawn'
+            WHERE d.awaited_id = waiting.id AND d.state IS NULL AND d.type <> 'spawn' AND NOT d.has_timeout
             UNION ALL
             SELECT n.id FROM :"schema".open_jobs AS n
             WHERE waiting.serial_turn AND n.serial_key = waiting.serial_key AND n.serial_turn IS NULL
@@ -196,8 +203,8 @@ BEGIN
     RETURN NULL;
 END
 $$;
-CREATE TRIGGER creator_polls AFTER UPDATE OF creator_polls ON :"schema".batches
-    FOR EACH ROW EXECUTE FUNCTION :"schema".creator_polls();
+CREATE TRIGGER creator_polls AFTER UPDATE OF last_polled_at ON :"schema".batches
+    FOR EACH ROW WHEN (NEW.last_polled_at > NEW.first_polled_at) EXECUTE FUNCTION :"schema".creator_polls();
 
 CREATE FUNCTION :"schema".awaited_job_suspended() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER

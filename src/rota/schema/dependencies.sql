@@ -26,8 +26,12 @@ CREATE TABLE :"schema".dependencies (
     result       jsonb,
     other_tenant boolean     NOT NULL DEFAULT false,
     result_notes text,
-    -- Only for a placeholder (batches.sql): the repetitions of its holder. `final` says that it has stopped waiting.
-    batch_repeats integer,
+    -- See batches.sql. For a placeholder, `final` says that it has stopped waiting.
+    is_placeholder boolean   NOT NULL DEFAULT false,
+    -- When the holder first raised rota.Again while the placeholder waited.
+    repeats_since timestamptz,
+    -- Whether the join has a timeout, so that it cannot be part of a deadlock.
+    has_timeout  boolean     NOT NULL DEFAULT false,
     CONSTRAINT dependencies_pkey PRIMARY KEY (job_id, step, position)
 ) WITH (autovacuum_vacuum_scale_factor = 0.05, autovacuum_vacuum_threshold = 2000);
 -- NOT VALID matches an upgraded table.
@@ -96,7 +100,7 @@ CREATE FUNCTION :"schema".enqueue_after(
 $function$;
 
 -- Stores a waiting step, or returns false if the job has a step of that name. A signal of that name is replaced.
--- In this function and the next, the caller has locked the job.
+-- In this function and the next two, the caller has locked the job.
 CREATE FUNCTION :"schema".begin_step(
     of_job uuid, of_epoch bigint, of_name text, of_number integer, of_type text, clock timestamptz
 ) RETURNS boolean
@@ -112,6 +116,30 @@ BEGIN
 END
 $function$;
 
+-- Stores a join and its jobs, unless the job has a step of that name.
+CREATE FUNCTION :"schema".begin_join(
+    of_job uuid, of_epoch bigint, of_name text, of_number integer, jobs uuid[], is_timed boolean, clock timestamptz
+) RETURNS void
+    LANGUAGE plpgsql VOLATILE SET enable_seqscan = off SET jit = off AS $function$
+DECLARE
+    cycle text;
+BEGIN
+    IF NOT :"schema".begin_step(of_job, of_epoch, of_name, of_number, 'join', clock) THEN
+        RETURN;
+    END IF;
+    IF of_job = ANY (jobs) THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'rota: a job cannot join itself';
+    END IF;
+    cycle := CASE WHEN NOT is_timed THEN :"schema".key_cycle(of_job, jobs, clock) END;
+    IF cycle IS NOT NULL THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'rota: ' || cycle;
+    END IF;
+    INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step, has_timeout)
+    SELECT of_job, j.id, j.position, 'join', of_name, is_timed FROM unnest(jobs) WITH ORDINALITY AS j(id, position);
+END
+$function$;
+GRANT EXECUTE ON FUNCTION :"schema".begin_join TO PUBLIC;
+
 -- Starts a join, or ends it if all its jobs have ended, and returns the step. The first write fixes its jobs.
 -- The due_at of a join that is done is when its last job ended. For a deleted job, wake_joins may have left that time.
 CREATE FUNCTION :"schema".write_join(
@@ -119,22 +147,11 @@ CREATE FUNCTION :"schema".write_join(
 ) RETURNS :"schema".steps
     LANGUAGE plpgsql VOLATILE SET enable_seqscan = off SET jit = off AS $function$
 DECLARE
-    cycle    text;
     is_open  boolean;
     last_end timestamptz;
     stored   :"schema".steps;
 BEGIN
-    IF :"schema".begin_step(of_job, of_epoch, of_name, of_number, 'join', clock) THEN
-        IF of_job = ANY (jobs) THEN
-            RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'rota: a job cannot join itself';
-        END IF;
-        cycle := :"schema".key_cycle(of_job, jobs, clock);
-        IF cycle IS NOT NULL THEN
-            RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'rota: ' || cycle;
-        END IF;
-        INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step)
-        SELECT of_job, j.id, j.position, 'join', of_name FROM unnest(jobs) WITH ORDINALITY AS j(id, position);
-    END IF;
+    PERFORM :"schema".begin_join(of_job, of_epoch, of_name, of_number, jobs, false, clock);
     SELECT s.* INTO stored FROM :"schema".steps AS s WHERE s.job_id = of_job AND s.name = of_name FOR NO KEY UPDATE;
     IF stored.type <> 'join' OR stored.state <> 'waiting' THEN
         RETURN stored;
@@ -286,8 +303,8 @@ BEGIN
 
     -- A retried job does its own work, but a placeholder waits for its holder again.
     DELETE FROM :"schema".dependencies AS d
-    WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0 AND d.batch_repeats IS NULL;
-    UPDATE :"schema".dependencies AS d SET state = NULL, error = NULL, final = false, batch_repeats = 0
+    WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0 AND NOT d.is_placeholder;
+    UPDATE :"schema".dependencies AS d SET state = NULL, error = NULL, final = false, repeats_since = NULL
     WHERE d.job_id = ANY (retried) AND d.step = '' AND d.position = 0 AND d.final;
 
     -- The next outcome of a retried job replaces the last one, unless a dependent has already acted on that.

@@ -62,8 +62,9 @@ CREATE TABLE :"schema".batches (
     then_timeout_s  double precision,
     then_parent_id  uuid,
     then_conditions jsonb,  -- further options of the follow-up, as in new_job
-    created_by      uuid,  -- the job that has added it, and whether that job has read it: see batches.sql
-    creator_polls   boolean,
+    created_by      uuid,  -- the job that has added it, and when that job has read it: see poll_batch.sql
+    first_polled_at timestamptz,
+    last_polled_at  timestamptz,
     CONSTRAINT batches_pkey PRIMARY KEY (id)
 );
 -- Those that may be over; few, however many there have been.

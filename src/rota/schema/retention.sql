@@ -86,6 +86,20 @@ CREATE FUNCTION :"schema".key_outcome(of_job uuid)
     FROM :"schema".key_outcomes AS k WHERE k.job_id = of_job
 $$;
 
+-- Like key_outcome, for any role that may read the results of jobs. It runs as the owner, so that needs no further grant.
+CREATE FUNCTION :"schema".kept_result(of_job uuid)
+    RETURNS TABLE (kind text, state text, result jsonb, result_notes text, error text)
+    LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER ROWS 1
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+BEGIN
+    RETURN QUERY SELECT k.kind, k.state, k.result, k.result_notes, k.error FROM :"schema".key_outcome(of_job) AS k
+    WHERE has_column_privilege(caller, ':"schema".jobs', 'result', 'SELECT');
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".kept_result TO PUBLIC;
+
 -- Whether a job can be waited for: it exists, or its outcome is kept. It runs as the owner, like job_exists.
 CREATE FUNCTION :"schema".can_await(of_job uuid) RETURNS boolean
     LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER

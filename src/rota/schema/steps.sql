@@ -306,15 +306,20 @@ BEGIN
 END
 $$;
 
--- Like write_join. Its first write also stores whether the join raises.
+-- Like write_join. Its first write also stores whether the join raises, and whether it has a timeout.
 CREATE FUNCTION :"schema".write_checked_join(
-    of_job uuid, of_epoch bigint, of_name text, of_number integer, jobs uuid[], of_raises boolean, clock timestamptz
+    of_job uuid, of_epoch bigint, of_name text, of_number integer, jobs uuid[], of_raises boolean, is_timed boolean,
+    clock timestamptz
 ) RETURNS :"schema".steps LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     was_stored boolean := EXISTS (SELECT FROM :"schema".steps AS s
                                   WHERE s.job_id = of_job AND s.name = of_name AND s.number IS NOT NULL);
-    step       :"schema".steps := :"schema".write_join(of_job, of_epoch, of_name, of_number, jobs, clock);
+    step       :"schema".steps;
 BEGIN
+    IF is_timed AND NOT was_stored THEN
+        PERFORM :"schema".begin_join(of_job, of_epoch, of_name, of_number, jobs, true, clock);
+    END IF;
+    step := :"schema".write_join(of_job, of_epoch, of_name, of_number, jobs, clock);
     IF of_raises AND NOT was_stored THEN
         UPDATE :"schema".steps AS s SET raises = true WHERE s.job_id = of_job AND s.name = of_name RETURNING s.* INTO step;
     END IF;

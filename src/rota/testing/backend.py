@@ -289,9 +289,9 @@ class MemoryBackend:
         """Pauses a kind, a queue, a tenant or everything."""
         self._store.pause(scope, name, note=note, paused_by=paused_by, for_s=for_s, by_job=by_job)
 
-    async def await_result(self, running: JobId, awaited: JobId) -> None:
+    async def await_result(self, running: JobId, awaited: JobId, *, has_timeout: bool = False) -> None:
         """Records that a running job waits for the result of another."""
-        self._store.await_result(running, awaited)
+        self._store.await_result(running, awaited, has_timeout=has_timeout)
 
     async def hold_key(self, key: str, *, for_s: float, by_job: JobId | None) -> None:
         """Lets no job of a limit key start for so many seconds."""

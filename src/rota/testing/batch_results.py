@@ -34,7 +34,7 @@ class MemoryBatchReader:
         return BatchSize(jobs, stored=sum(row.batch_id == batch_id for row in self._jobs.values()))
 
     async def polled(self, batch_id: BatchId, job_id: JobId) -> None:
-        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
+        """Records that a job reads a batch. The batch stops waiting for a creator that keeps doing so."""
         self._store.batch_polled(batch_id, job_id)
 
     async def job_ids(self, batch_id: BatchId, *, after: JobId | None, limit: int | None) -> list[JobId]:

@@ -182,12 +182,12 @@ async def _end(store: Store, lease: Lease, ending: str) -> None:  # noqa: PLR091
         case "cancelled dependency" | "cancelled duplicate" | "cancelled holder":
             awaited = await store.enqueue(NewJob("awaited"))
             await store.database.fetch(
-                "INSERT INTO rota.dependencies (job_id, awaited_id, position, type, step, cancels, batch_repeats) "
+                "INSERT INTO rota.dependencies (job_id, awaited_id, position, type, step, cancels, is_placeholder) "
                 "VALUES ($1, $2, $3, $4, '', $5, $6)",
                 lease.job_id,
                 awaited.id,
                 *((1000, "after", True) if ending == "cancelled dependency" else (0, "duplicate", False)),
-                0 if ending == "cancelled holder" else None,
+                ending == "cancelled holder",
             )
             await store.cancel([awaited.id])
         case "late child":

@@ -40,7 +40,7 @@ class SqlBatchReader:
         return BatchSize(**rows[0]) if rows else None
 
     async def polled(self, batch_id: BatchId, job_id: JobId) -> None:
-        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
+        """Records that a job reads a batch. The batch stops waiting for a creator that keeps doing so."""
         await self._fetch("poll_batch.sql", batch_id, job_id)
 
     async def job_ids(self, batch_id: BatchId, *, after: JobId | None, limit: int | None) -> list[JobId]:
@@ -70,19 +70,11 @@ async def read_results(
     Raises:
         BatchNotFound: The batch or one of its jobs does not exist.
     """
-    await note_poll(reader, batch_id)
     ids = await reader.job_ids(batch_id, after=after, limit=limit)
     results = [result for page in pages_of(ids) for result in await reader.results(page, decode)]
     # Last, so that it also notices a job that was deleted meanwhile.
     check_complete(batch_id, await reader.size(batch_id))
     return results
-
-
-async def note_poll(reader: BatchReader, batch_id: BatchId) -> None:
-    """Records that the caller reads a batch, if it is a job."""
-    job_id = calling_job()
-    if job_id is not None:
-        await reader.polled(batch_id, job_id)
 
 
 def calling_job() -> JobId | None:

@@ -38,8 +38,9 @@ async def write_joins(
     """Starts or ends joins, which are in the order of their jobs' ids. The result is that of `write_spawns`."""
     jobs = [_array_text(write.jobs) for write in writes]
     raises = [write.raises for write in writes]
+    timed = [write.has_timeout for write in writes]
     rows = await sql.fetch(
-        "write_joins.sql", **_step_columns(writes), joined=jobs, raises=raises, holder=holder, now=now
+        "write_joins.sql", **_step_columns(writes), joined=jobs, raises=raises, timed=timed, holder=holder, now=now
     )
     return {row[0] - 1: row for row in rows}
 

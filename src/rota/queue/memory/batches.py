@@ -14,14 +14,14 @@ from msgspec import structs
 
 from rota.errors import BatchNotFound
 from rota.model.ids import BatchId, JobId
-from rota.queue.job import ENDED, BatchStatus, Finish, JobRow, NewJob, State
+from rota.queue.job import ENDED, BatchStatus, JobRow, NewJob, State
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.enqueue import MemoryEnqueue
 from rota.queue.memory.placeholders import placeholder_in_place_of
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.memory.steps import MemorySteps
-from rota.queue.placeholders import REPEATS, WAITS_FOR_BATCH, repeats_max
-from rota.queue.steps import StepState, StepType
+from rota.queue.placeholders import REPEATS, WAITS_FOR_BATCH, seems_endless
+from rota.queue.steps import NEVER, StepState, StepType
 
 
 class MemoryBatches:
@@ -37,7 +37,8 @@ class MemoryBatches:
         self._batches: dict[BatchId, BatchStatus] = {}
         self._follow_ups: dict[BatchId, NewJob | None] = {}
         self._creators: dict[BatchId, JobId] = {}
-        self._polled: set[BatchId] = set()
+        self._polls: dict[BatchId, tuple[datetime, datetime]] = {}
+        """When the creator of each batch has first and last read it."""
 
     def begin_batch(
         self,
@@ -125,27 +126,27 @@ class MemoryBatches:
             return None
         return next((batch for batch in self._batches.values() if batch.then_id == job_id), None)
 
-    def holder_repeats(self, row: JobRow, finish: Finish, at: datetime) -> None:
-        """Counts a `rota.Again` for each placeholder that waits for this job, also through further duplicates."""
-        progress = finish.progress or row.progress
-        has_changed = _differs(finish.payload or row.payload, row.payload)
-        has_changed |= _differs(progress, self._rows.again_progress.get(row.id))
-        limit = repeats_max(pause_s=finish.wait_s, has_changed=has_changed)
+    def holder_repeats(self, row: JobRow, at: datetime) -> None:
+        """Notes a `rota.Again` for each placeholder that waits for this job, also through further duplicates."""
         waiting = [row.id]
         for job_id in waiting:  # The list grows by the jobs that have left their work to one in it.
             waiting += [first for first, duplicate in self._rows.stand_ins.items() if duplicate == job_id]
         for job_id in waiting:
             placeholder = self._dependencies.placeholders.get(job_id)
             if placeholder is not None:
-                placeholder.repeats += 1
-                if placeholder.repeats >= limit:
+                placeholder.repeats_since = placeholder.repeats_since or at
+                if seems_endless(placeholder.repeats_since, at):
                     self._fail_placeholder(job_id, REPEATS, at)
 
     def polled(self, batch_id: BatchId, job_id: JobId) -> None:
-        """Records that a job reads a batch. If it has added the batch, the batch stops waiting for it."""
-        if self._creators.get(batch_id) == job_id:
-            self._polled.add(batch_id)
-            self.break_cycles(job_id, self._rows.clock())
+        """Records that a job reads a batch. The batch stops waiting for a creator that keeps doing so."""
+        if self._creators.get(batch_id) != job_id:
+            return
+        at = self._rows.clock()
+        first, _ = self._polls.get(batch_id, (at, at))
+        self._polls[batch_id] = first, at
+        if seems_endless(first, at):
+            self.break_cycles(job_id, at)
 
     def break_cycles(self, job_id: JobId, at: datetime) -> None:
         """A job has begun to wait. Fails the placeholders that wait for the creator of their batch, and it for them."""
@@ -176,17 +177,22 @@ class MemoryBatches:
         self._dependencies.hold_placeholder(new_id, row.id, row.created_at)
 
     def _waiting_creator(self, batch_id: BatchId | None) -> JobId | None:
-        """Returns the job that has added an open batch, if it has polled it, or waits for a signal or a message."""
+        """Returns the job that has added an open batch, if it keeps polling it, or only a sender can wake it."""
         if batch_id not in self._creators or self._batches[batch_id].ended_at is not None:
             return None
         creator = self._creators[batch_id]
+        if batch_id in self._polls and seems_endless(*self._polls[batch_id]):
+            return creator
+        row = self._rows.open.get(creator)
+        if row is None or row.run_after != NEVER or row.key_stage is not None:
+            return None
         names = self._steps.waits_for(creator)
         waits = {
             step.type
             for step in self._steps.load(creator).steps
             if step.name in names and step.state is StepState.WAITING
         }
-        if batch_id in self._polled or waits & {StepType.WAIT, StepType.RECEIVE}:
+        if waits & {StepType.WAIT, StepType.RECEIVE}:
             return creator
         return None
 
@@ -204,10 +210,8 @@ class MemoryBatches:
         return list(found.values())
 
     def _waits_for(self, job_id: JobId, awaited: JobId) -> bool:
-        if job_id in self._dependencies.held:
-            return any(one.id == awaited for one in self._dependencies.after(job_id))
-        joins = (self._steps.dependencies(job_id, name) for name in self._steps.waits_for(job_id))
-        return any(one.id == awaited for joined in joins for one in joined)
+        is_waiting = job_id in self._dependencies.held or bool(self._steps.waits_for(job_id))
+        return is_waiting and awaited in self._steps.awaited_by(job_id)
 
     def _fail_placeholder(self, job_id: JobId, cause: str, at: datetime) -> None:
         failed = self._dependencies.fail_placeholder(job_id, cause, at)
@@ -232,7 +236,3 @@ class MemoryBatches:
                     ended.append(settled)
             if row.batch_id is not None:
                 self.close_batches([row.batch_id], now=at)
-
-
-def _differs(one: str | None, other: str | None) -> bool:
-    return bool(json.loads(one or "null") != json.loads(other or "null"))

@@ -49,21 +49,21 @@ class MemoryDependencies:
         """Returns the first of `jobs` that does not exist, and of whose outcome `dependent` has no copy."""
         copies = {} if dependent is None else self._copies.get(dependent, {})
         for job_id in jobs:
-            if job_id not in copies and self._find(job_id) is None:
+            if job_id not in copies and self.find(job_id) is None:
                 return job_id
         return None
 
     def add(self, dependent: JobId, jobs: Iterable[JobId]) -> None:
         """Makes `dependent` receive the outcomes of `jobs`."""
         for job_id in jobs:
-            row = self._find(job_id)
+            row = self.find(job_id)
             if row is not None:
                 self._copies.setdefault(dependent, {})[job_id] = self._outcome(row, dependent)
                 self._dependents.setdefault(job_id, set()).add(dependent)
                 if row.finished_at is not None:
                     self._ends.setdefault(dependent, {}).setdefault(job_id, (row.finished_at, 0))
 
-    def _find(self, job_id: JobId) -> JobRow | None:
+    def find(self, job_id: JobId) -> JobRow | None:
         """Returns a job, or what its key has kept of it."""
         return self._rows.find(job_id) or self.key_outcomes.get(job_id)
 
@@ -105,7 +105,7 @@ class MemoryDependencies:
     def hold_placeholder(self, job_id: JobId, holder: JobId, at: datetime) -> None:
         """Makes a new job of a batch end as the holder of its key does, instead of running."""
         self.placeholders[job_id] = Placeholder(holder)
-        if self._find(holder) is None:
+        if self.find(holder) is None:
             error = f"Job {holder}, which holds its key, has been deleted, and its outcome is unknown"
             self._copies[job_id] = {holder: Dependency(holder, self._rows.open[job_id].kind, State.FAILED, error=error)}
         self._wait_for_holder(job_id)
@@ -122,7 +122,7 @@ class MemoryDependencies:
         if row is None:
             return None
         error = stopped_waiting(self._copies[job_id][self.placeholders[job_id].holder], cause)
-        self.placeholders[job_id].repeats = 0
+        self.placeholders[job_id].repeats_since = None
         due = self.held.pop(job_id)
         return self._rows.write(row, state=State.FAILED, last_error=error, run_after=due, finished_at=at)
 
@@ -130,7 +130,7 @@ class MemoryDependencies:
         outcome = self._copies[row.id][self.placeholders[row.id].holder]
         if outcome.state is None:
             return None
-        holder = self._find(outcome.id)
+        holder = self.find(outcome.id)
         tenant = None if holder is None else holder.tenant
         return end_placeholder(self._rows, row, outcome, tenant, due=self.held.pop(row.id), at=at)
 

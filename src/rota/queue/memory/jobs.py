@@ -182,10 +182,10 @@ class MemoryJobs:
     # Results
 
     def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
-        """Returns the state and result of each job. Jobs that do not exist are omitted."""
+        """Returns the state and result of each job that exists, or whose key has kept them."""
         answers = {}
         for job_id in ids:
-            row = self._rows.find(job_id)
+            row = self._dependencies.find(job_id)
             if row is None:
                 continue
             result = row.result

@@ -255,7 +255,7 @@ class MemoryLeases:
         again = finish.outcome is Outcome.AGAIN
         progress = _coalesce(finish.progress, row.progress)
         if again:
-            self._batches.holder_repeats(row, finish, at)
+            self._batches.holder_repeats(row, at)
             self._steps.clear_for_again(row.id)
             self._rows.again_progress[row.id] = progress
             self._rows.crashes.pop(row.id, None)
@@ -332,16 +332,16 @@ class MemoryLeases:
             self._batches.break_cycles(row.id, at)
         return state
 
-    def await_result(self, running: JobId, awaited: JobId) -> None:
+    def await_result(self, running: JobId, awaited: JobId, *, has_timeout: bool = False) -> None:
         """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock.
 
         Raises:
             RotaError: The wait could never end, because of a unique key.
         """
         cycle = key_cycle(self._rows, running, [awaited], self._steps.awaited_by, self._rows.clock())
-        if cycle is not None:
+        if cycle is not None and not has_timeout:
             raise RotaError(f"Cannot wait for the result of job {awaited}: {cycle}.")
-        if awaited in self._rows.tenant_from or running in self._rows.serial_keys:
+        if awaited in self._rows.tenant_from or (running in self._rows.serial_keys and not has_timeout):
             self._rows.awaited_results[running].add(awaited)
 
     def is_stalled(self, row: JobRow, at: datetime) -> bool:

@@ -23,11 +23,11 @@ class Placeholder:
 
     Attributes:
         holder: The job that holds the key.
-        repeats: How often the holder has raised `rota.Again` since the wait began.
+        repeats_since: When the holder first raised `rota.Again` during the wait.
     """
 
     holder: JobId
-    repeats: int = 0
+    repeats_since: datetime | None = None
 
 
 def placeholder_for(job: NewJob) -> NewJob:

@@ -1,11 +1,15 @@
 """The jobs of one unique key run one at a time, in order: the equivalent of `schema/serial_keys.sql`."""
 
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
+from typing import Final
 
 from rota.model.ids import JobId
 from rota.queue.job import JobRow, State
 from rota.queue.memory.rows import MemoryRows
+
+_WAY_CHARS_MAX: Final = 2000
 
 
 def job_ahead(rows: MemoryRows, row: JobRow, at: datetime) -> JobId | None:
@@ -37,33 +41,40 @@ def key_cycle(
 ) -> str | None:
     """Returns why a running job cannot wait for these jobs, if it cannot. `schema/key_cycles.sql` has the same rule.
 
-    `awaited_by` returns the jobs that a job joins or runs after.
+    `awaited_by` returns the jobs that a job joins without a timeout, or runs after.
     """
     if not rows.serial_keys:
         return None
-    # Each job comes with the first one on the way to it that waits for a serial key.
-    unseen: list[tuple[JobId, JobId | None]] = [(job_id, None) for job_id in jobs]
+    # Each job comes with whether the way to it has passed a serial key, and a description of that way.
+    unseen = deque((job_id, False, f"job {job_id}") for job_id in jobs)
     seen = set()
     while unseen:
-        job_id, held = unseen.pop()
-        if job_id == waiter and held is not None:
+        job_id, has_key, way = unseen.popleft()
+        if job_id == waiter and has_key:
             return (
-                f"this wait could never end: job {held} cannot start before job {waiter} has ended, because the jobs "
-                "of a unique key run one at a time. Give it another key, or do not wait for it"
+                f"this wait is circular: job {waiter} would wait for {way}. "
+                "Give two jobs that share a key different keys, or do not wait"
             )
         row = rows.open.get(job_id)
-        if row is None or (job_id, held) in seen:
+        if row is None or (job_id, has_key) in seen:
             continue
-        seen.add((job_id, held))
+        seen.add((job_id, has_key))
         awaited = awaited_by(job_id)
         if row.state is State.LEASED:
             awaited += rows.awaited_results.get(job_id, ())
-        if row.order_key is not None and job_id not in rows.stand_ins:
-            awaited.append(next(other.id for other in rows.in_order() if other.order_key == row.order_key))
-        unseen += [(other, held) for other in awaited]
-        if (ahead := job_ahead(rows, row, at)) is not None:
-            unseen.append((ahead, held or job_id))
+        for other, key_type in [*_ahead_by_key(rows, row, at), *((other, None) for other in awaited)]:
+            reason = f" because they share their {key_type} key" if key_type else ""
+            longer = f"{way}, which waits for job {other}{reason}"
+            unseen.append((other, has_key or key_type == "unique", longer[:_WAY_CHARS_MAX]))
     return None
+
+
+def _ahead_by_key(rows: MemoryRows, row: JobRow, at: datetime) -> Iterator[tuple[JobId, str | None]]:
+    """Yields the first job of this one's unique key and of its order key, each with the type of the key."""
+    if (ahead := job_ahead(rows, row, at)) is not None:
+        yield ahead, "unique"
+    if row.order_key is not None and row.id not in rows.stand_ins:
+        yield next(other.id for other in rows.in_order() if other.order_key == row.order_key), "order"
 
 
 def _rank(rows: MemoryRows, row: JobRow) -> tuple[datetime, bool, JobId]:

@@ -81,6 +81,8 @@ class MemorySteps:
         self._mailboxes: dict[JobId, Mailbox] = {}
         self._standby: dict[JobId, list[StandbyEnqueue]] = {}
         self._joins: dict[JobId, dict[str, list[Dependency]]] = {}
+        self._timed_joins: dict[JobId, dict[str, bool]] = {}
+        """Whether each join has a timeout."""
         """The jobs of each join. Their outcomes are final once the join is done."""
         self.xacts: dict[JobId, dict[str, str]] = {}
         """The open transactions in which the steps of each job's last run have written."""
@@ -239,10 +241,12 @@ class MemorySteps:
         return structs.replace(step, state=StepState.DONE, result=result, ended_at=at, child_id=child.id)
 
     def awaited_by(self, job_id: JobId) -> list[JobId]:
-        """Returns the open jobs that a job joins, runs after, or has left its work to."""
+        """Returns the open jobs that a job joins without a timeout, runs after, or has left its work to."""
         awaited = self._dependencies.after(job_id)
         steps = self._steps.get(job_id, {})
         for name, outcomes in self._joins.get(job_id, {}).items():
+            if self._timed_joins[job_id][name]:
+                continue
             if name in steps and steps[name].state is StepState.WAITING and not steps[name].abandoned:
                 awaited += outcomes
         return [one.id for one in awaited if one.id in self._rows.open]
@@ -253,12 +257,13 @@ class MemorySteps:
         if is_new:
             if job_id in write.jobs:
                 return Rejected("a job cannot join itself")
-            if cycle := key_cycle(self._rows, job_id, write.jobs, self.awaited_by, at):
+            if not write.has_timeout and (cycle := key_cycle(self._rows, job_id, write.jobs, self.awaited_by, at)):
                 return Rejected(cycle)
             unknown = self._dependencies.unknown(job_id, write.jobs)
             if unknown is not None:
                 return Rejected(f"there is no job {unknown}")
             self._dependencies.add(job_id, write.jobs)
+            self._timed_joins.setdefault(job_id, {})[write.name] = write.has_timeout
             step = structs.replace(step, raises=write.raises)
         jobs = write.jobs if is_new else [one.id for one in joins[write.name]]
         outcomes = self._dependencies.outcomes(job_id, jobs)
@@ -602,6 +607,7 @@ class MemorySteps:
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the steps, signals and dependencies of a job."""
+        self._timed_joins.pop(job_id, None)
         for table in (self._steps, self._generations, self._waits_for, self._joins, self._mailboxes, self._standby):
             table.pop(job_id, None)
         self._dependencies.delete_job(job_id)

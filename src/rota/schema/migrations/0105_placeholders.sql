@@ -1,8 +1,14 @@
 -- Lets a batch wait for the holder of a key, and keeps what other jobs need of a deleted job.
 
 ALTER TABLE :"schema".ended_jobs ADD COLUMN root_cause_id uuid;
-ALTER TABLE :"schema".dependencies ADD COLUMN batch_repeats integer;
-ALTER TABLE :"schema".batches ADD COLUMN created_by uuid, ADD COLUMN creator_polls boolean;
+ALTER TABLE :"schema".dependencies
+    ADD COLUMN is_placeholder boolean NOT NULL DEFAULT false,
+    ADD COLUMN repeats_since timestamptz,
+    ADD COLUMN has_timeout boolean NOT NULL DEFAULT false;
+ALTER TABLE :"schema".batches
+    ADD COLUMN created_by uuid,
+    ADD COLUMN first_polled_at timestamptz,
+    ADD COLUMN last_polled_at timestamptz;
 
 CREATE TABLE :"schema".key_outcomes (
     job_id       uuid NOT NULL,

@@ -496,7 +496,7 @@ class StepRun:
         seconds = arguments.wait_timeout(name, timeout_s)
         timer = self.claim(timer_of(name))
         calls = {
-            "jobs": lambda: self.join(name, jobs, result_type, check=check, blocking=False),
+            "jobs": lambda: self.join(name, jobs, result_type, check=check, blocking=False, has_timeout=True),
             "timer": lambda: self.sleep(timer, seconds, blocking=False),
         }
         work = race(calls)
@@ -505,12 +505,15 @@ class StepRun:
             raise join_timed_out(name, seconds or 0.0)
         return list(results)
 
-    async def join(self, name: str, jobs: Any, result_type: Any, *, check: bool | None, blocking: bool) -> list[Any]:
+    async def join(
+        self, name: str, jobs: Any, result_type: Any, *, check: bool | None, blocking: bool, has_timeout: bool = False
+    ) -> list[Any]:
         """Implements `ctx.join`."""
         job = self.services.job
         ids = arguments.joined_ids(name, jobs, own_id=job.id)
         given = None if result_type is None else decoder_of(name, result_type, trusts=True)
-        write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)), raises=check is None or bool(check))
+        raises = check is None or bool(check)
+        write = Join(job.lease, name, 0, tuple(dict.fromkeys(ids)), raises=raises, has_timeout=has_timeout)
         outcomes: list[Dependency] = []
         decoder_for = cache(result_decoder)
 

@@ -90,7 +90,7 @@ class JobControl(Protocol):
         """Pauses a kind, a queue, a tenant or all jobs."""
         ...
 
-    def await_result(self, running: JobId, awaited: JobId) -> Awaitable[None]:
+    def await_result(self, running: JobId, awaited: JobId, *, has_timeout: bool = False) -> Awaitable[None]:
         """Records that a running job waits for the result of another."""
         ...
 

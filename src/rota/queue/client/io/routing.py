@@ -258,7 +258,11 @@ class Router:
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job in any database to end."""
-        return await (await self.with_job(job_id)).result(job_id, timeout_s=timeout_s)
+
+        async def has_result(store: Store) -> bool:
+            return bool(await store.results([job_id]))
+
+        return await (await self._find(has_result)).result(job_id, timeout_s=timeout_s)
 
     def result_sync(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """The synchronous version of `result`."""

@@ -304,13 +304,13 @@ class Claims(StorePart):
         """
         return {row["kind"] for row in await self._sql.fetch("count_leases.sql", list(kinds))}
 
-    async def await_result(self, running: JobId, awaited: JobId) -> None:
+    async def await_result(self, running: JobId, awaited: JobId, *, has_timeout: bool = False) -> None:
         """Records that a running job waits for the result of another, so that their tenant's limit cannot deadlock.
 
         Raises:
             RotaError: The wait could never end, because of a unique key.
         """
-        (row,) = await self._sql.fetch("await_result.sql", running, awaited)
+        (row,) = await self._sql.fetch("await_result.sql", running, awaited, has_timeout)
         if row["cycle"] is not None:
             raise RotaError(f"Cannot wait for the result of job {awaited}: {row['cycle']}.")
 

@@ -49,7 +49,7 @@ class Jobs(StorePart):
         return None if row["id"] is None else JobId(row["id"])
 
     async def results(self, ids: Iterable[JobId]) -> dict[JobId, Answer]:
-        """Returns the state and result of each job. Jobs that do not exist are omitted."""
+        """Returns the state and result of each job that exists, or whose key has kept them."""
         return {
             JobId(row["id"]): Answer(State(row["state"]), result_from_row(row), row["last_error"], row["kind"])
             for row in await self._sql.fetch("results.sql", list(ids))
