@@ -462,6 +462,7 @@ DECLARE
     ended      text[];
     serial_keys text[];
     moved      uuid[];
+    requests   :"schema".key_holds[];  -- for a higher priority
 BEGIN
     a.clock := coalesce(at, now());
     work_at := :"schema".conditions_due_at();
@@ -493,23 +494,32 @@ BEGIN
             WHERE coalesce(o.order_key, o.limit_key) IS NOT NULL AND o.key_stage IS NULL
               AND o.run_after BETWEEN since AND a.clock AND :unindexed(o.state) = 'queued'
             ORDER BY o.run_after, o.id LIMIT most FOR NO KEY UPDATE SKIP LOCKED))
-        RETURNING nullif(j.key_stage, 'serial') AS type, coalesce(j.order_key, j.limit_key) AS key, false AS is_end, NULL::uuid AS job_id
+        RETURNING j.key_stage AS type,
+                  CASE j.key_stage WHEN 'serial' THEN j.serial_key ELSE coalesce(j.order_key, j.limit_key) END AS key,
+                  false AS is_end
     ), over AS (
         DELETE FROM :"schema".key_holds AS h
         WHERE h.ctid = ANY (ARRAY(SELECT d.ctid FROM :"schema".key_holds AS d WHERE d.until BETWEEN since AND a.clock
                                   ORDER BY d.until LIMIT most))
-        RETURNING CASE h.type WHEN 'contest' THEN 'limit' ELSE h.type END AS type, h.key, h.reason IS NULL AND h.job_id IS NOT NULL,
-                  h.job_id
+        RETURNING CASE h.type WHEN 'contest' THEN 'limit' ELSE h.type END AS type, h.key,
+                  h.reason IS NULL AND h.job_id IS NOT NULL AS is_end, h.job_id, h AS hold
     )
     SELECT array_agg(k.key) FILTER (WHERE k.type = 'order'), array_agg(k.key) FILTER (WHERE k.type = 'limit'),
            array_agg(k.key) FILTER (WHERE k.type = 'limit' AND k.has_only_ends), sum(k.count),
            (SELECT true FROM :"schema".open_jobs AS o WHERE o.started_at IS NULL AND o.expires_at BETWEEN since AND a.clock
             ORDER BY o.expires_at LIMIT 1),
-           array_agg(k.key) FILTER (WHERE k.type = 'serial'), ARRAY(SELECT over.job_id FROM over WHERE over.type = 'serial')
-    INTO order_keys, limit_keys, ended, changes, expires, serial_keys, moved
+           array_agg(k.key) FILTER (WHERE k.type = 'serial'), ARRAY(SELECT over.job_id FROM over WHERE over.type = 'serial'),
+           (SELECT array_agg(over.hold) FROM over WHERE over.type = 'priority')
+    INTO order_keys, limit_keys, ended, changes, expires, serial_keys, moved, requests
     FROM (SELECT one.type, one.key, bool_and(one.is_end) AS has_only_ends, count(*)
-          FROM (SELECT * FROM parked UNION ALL SELECT * FROM over) AS one GROUP BY one.type, one.key) AS k;
+          FROM (SELECT * FROM parked UNION ALL SELECT over.type, over.key, over.is_end FROM over) AS one
+          GROUP BY one.type, one.key) AS k;
 
+    IF requests IS NOT NULL THEN
+        INSERT INTO :"schema".key_holds (until, type, key, job_id, priority)
+        SELECT a.clock + interval '0.2 s', r.type, r.key, r.job_id, r.priority
+        FROM unnest(requests) AS r WHERE NOT :"schema".raise_priority(r);
+    END IF;
     IF array_position(limit_keys, NULL) IS NOT NULL THEN
         INSERT INTO :"schema".key_holds (until, type, key)
         SELECT DISTINCT a.clock, 'limit', o.limit_key FROM :"schema".open_jobs AS o

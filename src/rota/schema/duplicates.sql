@@ -179,6 +179,47 @@ BEGIN
 END
 $$;
 
+-- Keeps a job of the queued scope from starting until this transaction ends, and returns it if it is still queued.
+-- A shared advisory lock does that without blocking a cancel or a move. The server has room for only 64 locks per
+-- transaction by default, so further jobs are held by a row lock, which claims skip too.
+CREATE FUNCTION :"schema".hold_until_commit(of_job uuid) RETURNS :"schema".open_jobs
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
+DECLARE
+    most CONSTANT integer := 50;
+    held    uuid[] := coalesce(nullif(current_setting('rota.held_jobs', true), ''), '{}');
+    is_held boolean := of_job = ANY (held);
+    job     :"schema".open_jobs;
+BEGIN
+    IF NOT is_held AND cardinality(held) >= most THEN
+        SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = of_job AND o.state || o.dedupe_scope = 'queuedqueued'
+        FOR KEY SHARE;
+        RETURN job;
+    END IF;
+    PERFORM pg_advisory_xact_lock_shared(uuid_hash_extended(of_job, 0));
+    IF NOT is_held THEN
+        PERFORM set_config('rota.held_jobs', (held || of_job)::text, true);
+    END IF;
+    -- This waits for a claim that has already checked the advisory lock. The rollback releases the row.
+    BEGIN
+        SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = of_job AND o.state || o.dedupe_scope = 'queuedqueued'
+        FOR KEY SHARE;
+        RAISE SQLSTATE 'RT000';
+    EXCEPTION WHEN SQLSTATE 'RT000' THEN
+        RETURN job;
+    END;
+END
+$$;
+
+-- Whether another transaction has that advisory lock. One expression takes and releases it, so no cancel comes between.
+-- It is declared stable so that is_claimable can be inlined.
+CREATE FUNCTION :"schema".awaits_commit(of_job uuid) RETURNS boolean LANGUAGE plpgsql STABLE PARALLEL SAFE COST 1 AS $$
+DECLARE
+    number bigint := uuid_hash_extended(of_job, 0);
+BEGIN
+    RETURN CASE WHEN pg_try_advisory_lock(number) THEN NOT pg_advisory_unlock(number) ELSE true END;
+END
+$$;
+
 -- Whether the transactions of dropped duplicates keep a job from starting. If they overlap, they could do so for ever.
 -- Without an idle worker that shows it, a job that has been due for 30 seconds is taken to be such a job.
 CREATE FUNCTION :"schema".is_held_up(job :"schema".open_jobs, clock timestamptz) RETURNS boolean
@@ -194,6 +235,8 @@ BEGIN
         RETURN false;
     ELSIF :"schema".has_other_job(job.serial_key, job.id) THEN
         RETURN false;
+    ELSIF :"schema".awaits_commit(job.id) THEN
+        RETURN true;
     END IF;
     -- The block is rolled back, because other enqueues would have to wait for this lock.
     BEGIN
@@ -206,8 +249,43 @@ BEGIN
 END
 $$;
 
+-- A dropped duplicate asks for a higher priority with a new row, because an update would make other enqueues of its key
+-- wait. The condition lets exactly those roles add one that could update the job.
+CREATE VIEW :"schema".priority_requests AS
+    SELECT h.until, h.type, h.key, h.job_id, h.priority FROM :"schema".key_holds AS h
+    WHERE h.type = 'priority' AND has_table_privilege(':"schema".open_jobs'::regclass, 'UPDATE')
+    WITH CHECK OPTION;
+GRANT INSERT ON :"schema".priority_requests TO PUBLIC;
+
+-- Raises the priority of a job that is still queued. Returns false if the job is locked, so the request must be kept.
+CREATE FUNCTION :"schema".raise_priority(request :"schema".key_holds) RETURNS boolean
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
+BEGIN
+    UPDATE :"schema".open_jobs AS j SET priority = request.priority
+    WHERE j.id = (SELECT o.id FROM :"schema".open_jobs AS o
+                  WHERE o.id = request.job_id AND :unindexed(o.state) = 'queued' AND o.priority < request.priority
+                  FOR NO KEY UPDATE SKIP LOCKED);
+    RETURN NOT EXISTS (SELECT FROM :"schema".open_jobs AS o
+                       WHERE o.id = request.job_id AND :unindexed(o.state) = 'queued' AND o.priority < request.priority);
+END
+$$;
+
+-- The commit applies a request if it can neither wait nor fail for it. The admission applies the others.
+CREATE FUNCTION :"schema".priority_requested() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
+BEGIN
+    IF :"schema".raise_priority(NEW) THEN
+        DELETE FROM :"schema".key_holds AS h WHERE h.until = NEW.until AND h.id = NEW.id;
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE CONSTRAINT TRIGGER priority_requested AFTER INSERT ON :"schema".key_holds DEFERRABLE INITIALLY DEFERRED
+    FOR EACH ROW WHEN (NEW.type = 'priority' AND current_setting('transaction_isolation') = 'read committed')
+    EXECUTE FUNCTION :"schema".priority_requested();
+
 -- Applies job `number` of an enqueue to the job that holds its key. The result is joined if that job stands in for it.
--- Otherwise the key may be free. A job of the queued scope stays locked, so claims skip it until the caller has committed.
+-- Otherwise the key may be free. Claims skip a job of the queued scope until the caller has committed.
 CREATE FUNCTION :"schema".apply_duplicate(job_id uuid, duplicate :"schema".new_job, new_id uuid, new_payload jsonb, number bigint,
                                      previous uuid, at timestamptz)
     RETURNS text LANGUAGE plpgsql SET enable_seqscan = off AS $$
@@ -225,12 +303,11 @@ BEGIN
         SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || o.dedupe_scope = 'queuedqueued'
         FOR NO KEY UPDATE;
     ELSIF way = 'queued' THEN
-        SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id AND o.state || o.dedupe_scope = 'queuedqueued'
-        FOR KEY SHARE;
+        job := :"schema".hold_until_commit(job_id);
     ELSE
         SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id;
     END IF;
-    IF NOT FOUND THEN
+    IF job.id IS NULL THEN
         RETURN CASE WHEN way IN ('forever', 'throttle') THEN 'joined' END;
     END IF;
     -- A worker enqueues the run of a pass again to make sure that it exists.
@@ -291,8 +368,7 @@ BEGIN
             PERFORM :"schema".share_job(job_id, duplicate.tenant);
         END IF;
         IF job.state = 'queued' AND job.priority < coalesce(duplicate.priority, 0) AND job.dedupe_key <> 'pass:' || job.kind THEN
-            UPDATE :"schema".open_jobs AS j SET priority = greatest(j.priority, coalesce(duplicate.priority, 0))
-            WHERE j.id = job_id AND :unindexed(j.state) = 'queued';
+            INSERT INTO :"schema".priority_requests VALUES (coalesce(at, now()), 'priority', '', job_id, coalesce(duplicate.priority, 0));
         END IF;
     END IF;
     IF num_nonnulls(job.expires_at, job.expires_s) > 0 THEN
@@ -438,4 +514,5 @@ BEGIN
 END
 $$;
 
-GRANT EXECUTE ON FUNCTION :"schema".only_appends, :"schema".is_held_up TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".only_appends, :"schema".is_held_up, :"schema".hold_until_commit,
+    :"schema".awaits_commit, :"schema".raise_priority TO PUBLIC;

@@ -539,42 +539,43 @@ BEGIN
 END
 $$;
 
--- Whether a job that runs in this transaction's snapshot is still running. FOR KEY SHARE ignores heartbeats and
--- progress, and fails after the end of a lease. The block is rolled back, because its lock would delay the job's end.
-CREATE FUNCTION :"schema".is_still_running(of_job uuid) RETURNS boolean
+-- Whether a job is still in the state that this transaction's snapshot shows. FOR KEY SHARE ignores heartbeats, progress
+-- and a raised priority, and fails after the start or end of a lease. The block is rolled back, because its lock would
+-- delay the job.
+CREATE FUNCTION :"schema".is_in_same_state(of_job uuid) RETURNS boolean
     LANGUAGE plpgsql STRICT SET enable_seqscan = off AS $$
 DECLARE
-    is_running boolean;
+    is_same boolean;
 BEGIN
-    PERFORM FROM :"schema".open_jobs AS o WHERE o.id = of_job AND :unindexed(o.state) = 'leased' FOR KEY SHARE;
-    is_running := FOUND;
+    PERFORM FROM :"schema".open_jobs AS o WHERE o.id = of_job FOR KEY SHARE;
+    is_same := FOUND;
     -- finish_with may have left the row unchanged, also in this transaction. Its role cannot read this table.
-    IF is_running AND has_table_privilege(':"schema".pending_successes', 'INSERT') THEN
+    IF is_same AND has_table_privilege(':"schema".pending_successes', 'INSERT') THEN
         INSERT INTO :"schema".pending_successes (job_id, epoch) VALUES (of_job, 0) ON CONFLICT DO NOTHING;
-        is_running := FOUND;
+        is_same := FOUND;
     END IF;
     RAISE SQLSTATE 'RT000';
 EXCEPTION
-    WHEN SQLSTATE 'RT000' THEN RETURN is_running;
+    WHEN SQLSTATE 'RT000' THEN RETURN is_same;
     WHEN serialization_failure OR insufficient_privilege THEN RETURN false;
 END
 $$;
 
--- Like insert_keyed_job, for an open key above READ COMMITTED. There, ON CONFLICT raises a serialization failure if the
--- holder's row has changed since the snapshot, as it does with each heartbeat and each report of progress.
+-- Like insert_keyed_job, for an open or queued key above READ COMMITTED. There, ON CONFLICT raises a serialization failure
+-- if the holder's row has changed since the snapshot, as it does with a heartbeat, progress or a raised priority.
 CREATE FUNCTION :"schema".insert_despite_snapshot(job record, clock timestamptz, at timestamptz) RETURNS boolean
     LANGUAGE plpgsql AS $$
 BEGIN
     -- A new key needs no subtransaction. But serializable transactions that look up new keys conflict with each other.
     IF current_setting('transaction_isolation') <> 'serializable' THEN
-        IF :"schema".key_holder(job.dedupe_key, 'open') IS NULL THEN
+        IF :"schema".key_holder(job.dedupe_key, job.stored_scope) IS NULL THEN
             RETURN :"schema".insert_keyed_job(job, clock, at);
         END IF;
     END IF;
     BEGIN
         RETURN :"schema".insert_keyed_job(job, clock, at);
     EXCEPTION WHEN serialization_failure THEN
-        IF :"schema".is_still_running(:"schema".key_holder(job.dedupe_key, 'open')) THEN
+        IF :"schema".is_in_same_state(:"schema".key_holder(job.dedupe_key, job.stored_scope)) THEN
             RETURN false;
         END IF;
     END;
@@ -582,7 +583,7 @@ BEGIN
     RETURN :"schema".insert_keyed_job(job, clock, at);
 END
 $$;
-GRANT EXECUTE ON FUNCTION :"schema".insert_keyed_job, :"schema".is_still_running, :"schema".insert_despite_snapshot
+GRANT EXECUTE ON FUNCTION :"schema".insert_keyed_job, :"schema".is_in_same_state, :"schema".insert_despite_snapshot
     TO PUBLIC;
 
 -- Adds jobs inside the caller's transaction. Rows in the same order: number (from 1), id, created; created is false
@@ -699,7 +700,7 @@ BEGIN
                     ON CONFLICT (dedupe_key) DO UPDATE SET job_id = EXCLUDED.job_id, until = EXCLUDED.until
                     WHERE t.until <= clock;
                 END IF;
-                IF job.stored_scope = 'open' AND current_setting('transaction_isolation') <> 'read committed' THEN
+                IF job.dedupe_scope IN ('open', 'queued') AND current_setting('transaction_isolation') <> 'read committed' THEN
                     EXIT WHEN :"schema".insert_despite_snapshot(job, clock, at);
                 ELSIF job.stored_scope IN ('open', 'queued') OR FOUND THEN
                     EXIT WHEN :"schema".insert_keyed_job(job, clock, at);

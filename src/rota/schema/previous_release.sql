@@ -44,6 +44,11 @@ CREATE FUNCTION :"schema".hold_job(job_id uuid, after uuid[], if_failed text, pa
     SELECT :"schema".hold_after(array_fill(1, ARRAY[cardinality(after)]), after, ARRAY[if_failed], ARRAY[job_id], '{t}')
 $$;
 
+-- Its insert_despite_snapshot calls this.
+CREATE FUNCTION :"schema".is_still_running(of_job uuid) RETURNS boolean
+    LANGUAGE sql AS $$ SELECT :"schema".is_in_same_state(of_job) $$;
+GRANT EXECUTE ON FUNCTION :"schema".is_still_running TO PUBLIC;
+
 -- Its deliver_signal and hand_over call this.
 CREATE FUNCTION :"schema".put_signal(of_job uuid, of_name text, value text, notes text, clock timestamptz)
     RETURNS boolean LANGUAGE sql AS $$ SELECT :"schema".put_signal(of_job, of_name, value, notes, clock, clock) $$;

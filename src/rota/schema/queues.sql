@@ -169,6 +169,7 @@ CREATE FUNCTION :"schema".is_claimable(job :"schema".open_jobs, at timestamptz, 
     SELECT CASE WHEN job.expires_at <= at AND job.started_at IS NULL THEN false
                 WHEN job.key_stage IS NULL AND coalesce(job.order_key, job.limit_key) IS NOT NULL THEN false
                 WHEN :"schema".in_paused_queue(job.kind, job.queue, paused) THEN false
+                WHEN job.dedupe_scope = 'queued' AND :"schema".awaits_commit(job.id) THEN false
                 WHEN :job_ahead(job, at) IS NOT NULL THEN false
                 WHEN :"schema".is_left_to_new_worker(job) THEN false  -- see previous_release.sql
                 WHEN queues IS NULL THEN true

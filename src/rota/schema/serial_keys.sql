@@ -16,6 +16,12 @@ BEGIN
     IF turn THEN
         RETURN NULL;
     END IF;
+    -- Most jobs are the only one of their key, and one statement is faster than several.
+    IF NOT EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.serial_key = key AND o.id <> of_job
+                   UNION ALL
+                   SELECT FROM :"schema".holds_of(key, 'serial', 'stopping', at)) THEN
+        RETURN NULL;
+    END IF;
     ahead := coalesce(
         (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.serial_key = key AND o.serial_turn = true LIMIT 1),
         (SELECT h.job_id FROM :"schema".holds_of(key, 'serial', 'stopping', at) AS h LIMIT 1));
@@ -55,11 +61,15 @@ END
 $$;
 
 -- Gives a job the turn when it is claimed, or leaves it out of the claim. The lock excludes a concurrent claim of another
--- job of the key.
+-- job of the key. A duplicate may have been dropped since is_claimable, but no other can be now that the row is locked.
 CREATE FUNCTION :"schema".take_serial_turn() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    IF NOT pg_try_advisory_xact_lock(hashtextextended(:'schema' || ' serial ' || OLD.serial_key, 0)) THEN
+    IF OLD.dedupe_scope = 'queued' AND :"schema".awaits_commit(OLD.id) THEN
+        RETURN NULL;
+    ELSIF OLD.serial_key IS NULL OR OLD.serial_turn THEN
+        RETURN NEW;
+    ELSIF NOT pg_try_advisory_xact_lock(hashtextextended(:'schema' || ' serial ' || OLD.serial_key, 0)) THEN
         RETURN NULL;
     END IF;
     IF (:job_ahead(OLD, NEW.started_at)) IS NOT NULL THEN
@@ -70,18 +80,22 @@ BEGIN
 END
 $$;
 CREATE TRIGGER take_serial_turn BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs FOR EACH ROW
-    WHEN (OLD.serial_key IS NOT NULL AND OLD.serial_turn IS NOT TRUE AND NEW.state = 'leased')
+    WHEN (coalesce(OLD.serial_key, OLD.dedupe_key) IS NOT NULL AND OLD.state = 'queued' AND NEW.state = 'leased')
     EXECUTE FUNCTION :"schema".take_serial_turn();
 
--- Whether a job keeps the turn after rota.Again. It might repeat for ever, so it does so only if a later round could
--- overwrite the work of a newer version. continuing_job lets such a version take over.
-CREATE FUNCTION :"schema".keeps_turn(key text, of_kind text, replace_key text) RETURNS boolean
-    LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+-- A job that has raised rota.Again might repeat for ever, so it keeps the turn only if a later round could overwrite the
+-- work of a newer version. continuing_job lets such a version take over.
+CREATE FUNCTION :"schema".serial_job_repeats() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 BEGIN
-    RETURN replace_key IS NOT NULL
-       AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.serial_key = key AND o.kind <> of_kind);
+    NEW.serial_turn := OLD.replace_key IS NOT NULL AND NOT EXISTS (
+        SELECT FROM :"schema".open_jobs AS o WHERE o.serial_key = OLD.serial_key AND o.kind <> OLD.kind);
+    RETURN NEW;
 END
 $$;
+CREATE TRIGGER serial_job_repeats BEFORE UPDATE OF again_epoch ON :"schema".open_jobs FOR EACH ROW
+    WHEN (OLD.serial_turn AND OLD.state = 'leased' AND NEW.again_epoch = OLD.lease_epoch)
+    EXECUTE FUNCTION :"schema".serial_job_repeats();
 
 -- Has the admission examine a serial key at a time. If a job waits for it, a worker is notified to do so at once.
 CREATE FUNCTION :"schema".free_serial_key(job :"schema".open_jobs, at timestamptz, reason text) RETURNS void
@@ -97,12 +111,11 @@ BEGIN
 END
 $$;
 
--- Frees the key of a job that has ended. For a manual retry, the job keeps its serial key, whichever statement has ended
--- it, and gets back an open key that it has left to its successor.
-CREATE FUNCTION :"schema".serial_job_ended(job :"schema".open_jobs, at timestamptz, reason text) RETURNS void
+-- For a manual retry, an ended job keeps its serial key, whichever statement has ended it, and gets back an open key that
+-- it has left to its successor.
+CREATE FUNCTION :"schema".keep_keys_for_retry(job :"schema".open_jobs) RETURNS void
     LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
-    PERFORM :"schema".free_serial_key(job, at, reason);
     UPDATE :"schema".ended_jobs AS e SET serial_key = job.serial_key WHERE e.id = job.id AND e.serial_key IS NULL;
     IF job.dedupe_key IS NULL AND starts_with(job.serial_key, 'open:') THEN
         UPDATE :"schema".ended_jobs AS e SET dedupe_key = substr(job.serial_key, 6), dedupe_scope = 'open' WHERE e.id = job.id;
@@ -128,8 +141,23 @@ CREATE TRIGGER serial_job_moved AFTER UPDATE OF run_after, serial_key ON :"schem
     WHEN (NEW.serial_key IS NOT NULL AND NEW.serial_turn IS NOT TRUE AND NEW.state = 'queued')
     EXECUTE FUNCTION :"schema".serial_job_moved();
 
+-- Whether a transaction may be ending this job. The block is rolled back, because its lock would delay the job.
+CREATE FUNCTION :"schema".may_be_ending(of_job uuid) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    is_locked boolean;
+BEGIN
+    PERFORM FROM :"schema".open_jobs AS o WHERE o.id = of_job FOR KEY SHARE SKIP LOCKED;
+    is_locked := NOT FOUND;
+    RAISE SQLSTATE 'RT000';
+EXCEPTION WHEN SQLSTATE 'RT000' THEN
+    RETURN is_locked;
+END
+$$;
+
 -- For the admission: parks those of the jobs `moved` that have to wait, and releases the parked jobs of these keys that
 -- need not. A job that has further keys moves on to wait for those.
+-- A job that ends has its key examined only if it sees another job. One that is ending now may have checked that before
+-- the next was committed, so its key is examined again.
 CREATE FUNCTION :"schema".examine_serial_keys(keys text[], moved uuid[], a :"schema".admission, OUT kinds text[],
     OUT due_at timestamptz, OUT order_keys text[], OUT limit_keys text[]) LANGUAGE plpgsql AS $$
 BEGIN
@@ -140,18 +168,24 @@ BEGIN
           AND :unindexed(o.state) = 'queued' AND :job_ahead(o, a.clock) IS NOT NULL
         FOR NO KEY UPDATE SKIP LOCKED));
 
-    WITH free AS MATERIALIZED (
-        SELECT k.key, (SELECT l.id FROM :"schema".open_jobs AS l WHERE l.id = o.id AND l.key_stage = 'serial'
-                       FOR NO KEY UPDATE SKIP LOCKED) AS id
+    WITH first AS MATERIALIZED (
+        SELECT k.key, o.id, CASE WHEN o.key_stage = 'serial' THEN :job_ahead(o, a.clock) IS NULL END AS is_free
         FROM (SELECT DISTINCT unnest(keys) AS key) AS k CROSS JOIN LATERAL (
             (SELECT * FROM :"schema".open_jobs AS o WHERE o.serial_key = k.key AND o.serial_turn IS NULL
              ORDER BY o.serial_turn, o.id LIMIT 1)
             UNION ALL
-            (SELECT * FROM :"schema".open_jobs AS o WHERE o.serial_key = k.key AND o.serial_turn = false OFFSET 0)) AS o
-        WHERE CASE WHEN o.key_stage = 'serial' THEN :job_ahead(o, a.clock) IS NULL END
+            (SELECT * FROM :"schema".open_jobs AS o WHERE o.serial_key = k.key AND o.serial_turn IS NOT NULL OFFSET 0)) AS o
+    ), free AS MATERIALIZED (
+        SELECT first.key, (SELECT l.id FROM :"schema".open_jobs AS l WHERE l.id = first.id AND l.key_stage = 'serial'
+                           FOR NO KEY UPDATE SKIP LOCKED) AS id
+        FROM first WHERE first.is_free
     ), missed AS (
         INSERT INTO :"schema".key_holds (until, type, key)
         SELECT a.clock + interval '0.2 s', 'serial', free.key FROM free WHERE free.id IS NULL
+        UNION
+        SELECT a.clock + interval '0.2 s', 'serial', first.key FROM first
+        WHERE CASE WHEN first.is_free IS NOT TRUE AND :"schema".has_other_job(first.key, first.id)
+                   THEN :"schema".may_be_ending(first.id) END
     ), released AS (
         UPDATE :"schema".open_jobs AS j
         SET key_stage = CASE WHEN j.order_key IS NOT NULL THEN 'order' WHEN j.limit_key IS NOT NULL THEN 'limit' END,
@@ -168,5 +202,5 @@ BEGIN
 END
 $$;
 
-GRANT EXECUTE ON FUNCTION :"schema".job_ahead, :"schema".next_unstarted, :"schema".has_other_job, :"schema".keeps_turn,
+GRANT EXECUTE ON FUNCTION :"schema".job_ahead, :"schema".next_unstarted, :"schema".has_other_job, :"schema".may_be_ending,
     :"schema".examine_serial_keys TO PUBLIC;

@@ -10,6 +10,7 @@
 --   limit     a limit key   stopping           Such a job still counts against the key's concurrency.
 --                           started            A start counts against the key's rate.
 --                           backoff            No job of the key starts: see hold_key.
+--   priority  ''                               A duplicate's priority is yet to be given to job_id: see priority_requests.
 --   contest   a limit key   limit              A parked job may deserve an admitted job's slot: see assign_places.
 --   cursor    a key         order or limit     Scans of the key start at a stored position: see save_key_cursors.
 --             ''            all                The admission's own scans start at due_at.
@@ -24,8 +25,8 @@ CREATE TABLE :"schema".key_holds (
     reason       text,
     job_id       uuid,
     starts       integer,  -- how many starts the row stands for; null: one
-    priority     integer,  -- this and the rest belong to the type cursor
-    due_at       timestamptz,
+    priority     integer,  -- of the types priority and cursor
+    due_at       timestamptz,  -- this and the rest belong to the type cursor
     admitted     uuid[],
     open_xacts   xid8[],
     next_xact    xid8,
@@ -116,14 +117,22 @@ DECLARE
     blocks   boolean;
     stopping text;
     free_at  timestamptz;
+    kept_key text;
 BEGIN
     -- Starting these plain statements takes less time than starting one with a join.
     SELECT e.state = 'failed' AND e.order_key <> 'pass:' || e.kind,
-           CASE WHEN e.runs_until IS NOT NULL THEN 'stopping' END, coalesce(e.runs_until, e.finished_at)
-    INTO blocks, stopping, free_at FROM :"schema".ended_jobs AS e WHERE e.id = OLD.id;
+           CASE WHEN e.runs_until IS NOT NULL THEN 'stopping' END, coalesce(e.runs_until, e.finished_at), e.serial_key
+    INTO blocks, stopping, free_at, kept_key FROM :"schema".ended_jobs AS e WHERE e.id = OLD.id;
     free_at := coalesce(free_at, now());
     IF OLD.serial_key IS NOT NULL THEN
-        PERFORM :"schema".serial_job_ended(OLD, free_at, stopping);
+        -- An older snapshot may lack the next job. examine_serial_keys covers one that has not committed yet.
+        IF stopping IS NOT NULL OR current_setting('transaction_isolation') <> 'read committed'
+           OR :"schema".has_other_job(OLD.serial_key, OLD.id) THEN
+            PERFORM :"schema".free_serial_key(OLD, free_at, stopping);
+        END IF;
+        IF kept_key IS NULL OR starts_with(kept_key, 'open:') THEN
+            PERFORM :"schema".keep_keys_for_retry(OLD);
+        END IF;
     END IF;
     IF OLD.limit_key IS NOT NULL THEN
         INSERT INTO :"schema".key_holds (until, type, key, reason, job_id)

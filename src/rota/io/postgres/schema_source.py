@@ -32,7 +32,7 @@ _STATEMENT: Final = re.compile(
 _CREATED: Final = "|".join((*STRUCTURE, *FUNCTIONS, *TRACKED))
 _CREATE: Final = re.compile(rf'CREATE (?:UNIQUE |UNLOGGED |CONSTRAINT )?({_CREATED}) (?::"schema"\.)?(\w+)')
 _OTHER: Final = re.compile(
-    rf'(ALTER|GRANT SELECT|GRANT EXECUTE|{"|".join(RETIRED)}) (?:IF EXISTS (?::"schema"\.)?(\w+))?'
+    rf'(ALTER|GRANT SELECT|GRANT INSERT|GRANT EXECUTE|{"|".join(RETIRED)}) (?:IF EXISTS (?::"schema"\.)?(\w+))?'
 )
 _NAME: Final = re.compile(r':"schema"\.(\w+)')
 
@@ -59,6 +59,7 @@ END IF;
 SET LOCAL check_function_bodies = off;
 SET LOCAL client_min_messages = warning;
 {views}
+{view_grants}
 {functions}
 {triggers}
 IF is_upgrade THEN
@@ -218,6 +219,7 @@ def routines(number: int, oldest_program: int) -> str:
         refused=REFUSED,
         installed=_INSTALLED,
         views=_if_changed("VIEW"),
+        view_grants="\n".join(each.text for each in definitions("GRANT INSERT")),
         functions="\n".join(each.replacement for each in definitions(*FUNCTIONS)),
         triggers=_if_changed("TRIGGER"),
         retired="\n".join(each.text for each in definitions(*RETIRED)),

@@ -36,6 +36,7 @@ _REWORDED: Final = {
     "webhook_backoff": Blocker("webhook_backoff", "Its webhook target is backing off."),
     "webhook_rate": Blocker("webhook_rate", "Its webhook target has a rate limit."),
     "unique_key": Blocker("unique_key", "It waits for an earlier job with its unique key."),
+    "open_transaction": Blocker("open_transaction", "It waits for an open transaction that has enqueued its key."),
     "order_key": Blocker("order_key", "It waits for the earlier jobs of its order key."),
     "order_blocked": Blocker("order_blocked", "An earlier job of its order key has failed, and blocks the key."),
     "key_limit": Blocker("key_limit", "It waits for the limit of its key."),

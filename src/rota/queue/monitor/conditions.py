@@ -13,7 +13,7 @@ from rota.queue.job import ENDED, JobRow, State
 from rota.queue.monitor.advice import Advice, Remedy, see_job
 from rota.queue.monitor.keys import limit_command
 lazy from rota.queue.monitor.blockers import KINDS_NAMED, Blocker, future_time
-lazy from rota.queue.monitor.facts import Facts, JobAhead, KeyUse
+lazy from rota.queue.monitor.facts import Facts, JobAhead, KeyUse, OpenTransaction
 lazy from rota.queue.monitor.health import Check, Level
 
 WAITING_MAX: Final = 10_000
@@ -73,6 +73,24 @@ def unique_key_blocker(ahead: JobAhead) -> Blocker:
         "stopping": "That job was cancelled, and may run until its lease expires.",
     }
     return Blocker("unique_key", words, details=[states[ahead.state]], opens=see_job(ahead.id))
+
+
+def transaction_blocker(transactions: Sequence[OpenTransaction]) -> Blocker:
+    """Returns the blocker of a job that waits for the transactions which have enqueued its unique key."""
+    return Blocker(
+        "open_transaction",
+        "It waits for an open transaction that has enqueued a duplicate of it, or changed it.",
+        details=[_describe_transaction(transaction) for transaction in transactions],
+        opens="It can start after the commit or rollback.",
+    )
+
+
+def _describe_transaction(transaction: OpenTransaction) -> str:
+    if transaction.pid is None:
+        return "A prepared transaction: see pg_prepared_xacts"
+    application = f" ({transaction.application})" if transaction.application else ""
+    age = "" if transaction.open_s is None else f", open for {duration(transaction.open_s)}"
+    return f"PostgreSQL process {transaction.pid}{application}{age}"
 
 
 def _order_blocker(job: JobRow, uses: Sequence[KeyUse]) -> Blocker:

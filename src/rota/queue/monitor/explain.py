@@ -22,7 +22,7 @@ from rota.queue.monitor.blockers import (
     quoted,
     tries_left,
 )
-from rota.queue.monitor.conditions import deadline_of, key_blockers, unique_key_blocker
+from rota.queue.monitor.conditions import deadline_of, key_blockers, transaction_blocker, unique_key_blocker
 from rota.queue.monitor.facts import AHEAD_MAX, RIVALS_MAX, Facts, seconds_ago
 from rota.queue.monitor.wait_blockers import cycle_blocker, wait_blockers
 from rota.queue.monitor.waits import awaited_key
@@ -101,6 +101,8 @@ def _explain_waiting(facts: Facts) -> Explanation:
 def _explain_queued(facts: Facts) -> Explanation:
     job = facts.job
     blockers = list(blockers_of(facts))
+    if facts.transactions:
+        blockers.append(transaction_blocker(facts.transactions))
     gates = blockers or [no_blocker(facts)]
     if job.run_after > job.now:
         return Explanation(headline(job), gates)

@@ -221,6 +221,15 @@ class JobAhead:
 
 
 @dataclass(frozen=True, slots=True)
+class OpenTransaction:
+    """A transaction whose end a job waits for. See why_open_transaction.sql."""
+
+    pid: int | None
+    application: str | None
+    open_s: float | None
+
+
+@dataclass(frozen=True, slots=True)
 class KeyUse:
     """A job or a rate that holds a key. See why_key.sql."""
 
@@ -273,6 +282,7 @@ class Facts:
         target: For a webhook delivery: its target.
         key_uses: For a job that is parked: the first jobs that hold its key.
         job_ahead: The job that it waits for because they have the same unique key.
+        transactions: The open transactions that have enqueued a duplicate of it, or changed it.
         cycle: Jobs that wait for each other, and so keep it waiting.
         end: For a job that has ended: what decides the advice.
     """
@@ -296,6 +306,7 @@ class Facts:
     target: TargetFacts | None = None
     key_uses: Sequence[KeyUse] = ()
     job_ahead: JobAhead | None = None
+    transactions: Sequence[OpenTransaction] = ()
     cycle: Cycle | None = None
     end: EndFacts = field(default_factory=EndFacts)
     unread: int = 0

@@ -10,7 +10,7 @@ from rota.queue.job import JobRow, State
 from rota.queue.monitor.conditions import WAITING_MAX, BlockedKey, UnservedQueue, examine_conditions
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.monitor.io.waits import WaitQueries
-lazy from rota.queue.monitor.facts import EndFacts, JobAhead, KeyUse
+lazy from rota.queue.monitor.facts import EndFacts, JobAhead, KeyUse, OpenTransaction
 lazy from rota.queue.monitor.health import Check
 
 NAMED_MAX: Final = 3
@@ -38,6 +38,14 @@ async def job_ahead(database: Database, job: JobRow) -> JobAhead | None:
         return None
     rows = await monitor_statements(database).fetch("why_serial_key.sql", job.id, job.now)
     return JobAhead(**rows[0]) if rows else None
+
+
+async def open_transactions(database: Database, job: JobRow) -> list[OpenTransaction]:
+    """Returns the transactions that have to end before a job with a key of the queued scope may start."""
+    if job.state is not State.QUEUED or job.dedupe_key is None:
+        return []
+    rows = await monitor_statements(database).fetch("why_open_transaction.sql", job.id)
+    return [OpenTransaction(**row) for row in rows]
 
 
 async def uses_of_key(
