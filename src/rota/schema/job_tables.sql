@@ -150,7 +150,7 @@ CREATE UNIQUE INDEX open_jobs_queued_key ON :"schema".open_jobs (dedupe_key)
 --                              that has not stopped yet, and its successors, have `open:` and their open key.
 --   serial_turn                True from its first claim, so that the other jobs of the key wait. It is false between two
 --                              rounds of rota.Again, and if a duplicate does its work. A manual retry makes it null again.
--- The triggers take_serial_turn, serial_job_moved and keyed_job_ended pass the turn on.
+-- The triggers take_serial_turn, serial_job_repeats, serial_job_moved and keyed_job_ended pass the turn on.
 CREATE INDEX open_jobs_serial_key ON :"schema".open_jobs (serial_key, serial_turn, id) WHERE serial_key IS NOT NULL;
 
 -- ## Queues and pauses (queues.sql)

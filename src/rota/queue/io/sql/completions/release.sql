@@ -115,8 +115,6 @@ WITH given AS MATERIALIZED (
         solo_crashes = CASE WHEN NOT held.cleared THEN j.solo_crashes END,
         tries = CASE WHEN held.afresh THEN 0 WHEN held.progressed THEN 1 - held.uncounted
                      ELSE greatest(j.tries - held.uncounted, 0) END,
-        serial_turn = CASE WHEN held.afresh AND j.serial_turn THEN :"schema".keeps_turn(j.serial_key, j.kind, j.replace_key)
-                           ELSE j.serial_turn END,
         again_epoch = CASE WHEN held.afresh THEN held.epoch ELSE j.again_epoch END,
         run_after = CASE WHEN held.compensates_now THEN held.now
                          ELSE coalesce(least(held.due_at, held.now + make_interval(secs => held.wait_s)), j.run_after)
