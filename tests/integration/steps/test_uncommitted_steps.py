@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from sqlalchemy import Column, Integer, text
@@ -256,3 +256,167 @@ def test_django(migrated_dsn, psql, tmp_path):
     errors = psql(migrated_dsn, "SELECT state || ' ' || coalesce(last_error, '') FROM rota.jobs ORDER BY id")
     assert [is_not_committed(line) for line in errors.splitlines()] == [False, True, True, True], errors
     assert psql(migrated_dsn, "SELECT count(*) FROM ledger") == "1"
+
+
+@pytest.fixture(params=["test queue", pytest.param("PostgreSQL", marks=CI)])
+def finish(request, bench, migrated_dsn):
+    """Runs a task once for each case, and returns the state and the error of each job."""
+
+    async def in_postgres(task, cases):
+        bench.app.job("flow", max_tries=1)(task)
+        async with working(bench.app):
+            rows = {case: await bench.ends((await bench.app.enqueue("flow", case)).id) for case in cases}
+        return {case: (row.state, row.last_error or "") for case, row in rows.items()}
+
+    async def in_test_queue(task, cases):
+        app, outcomes = rota.App(), {}
+        app.job("flow", max_tries=1)(task)
+        with in_memory(app, dsn=migrated_dsn) as queue:
+            for case in cases:
+                await app.enqueue("flow", case)
+                ran = (await queue.drain(for_s=60))[-1]
+                outcomes[case] = ran.state, ran.reason or ""
+        return outcomes
+
+    return in_postgres if request.param == "PostgreSQL" else in_test_queue
+
+
+@pytest.fixture
+def sessions(migrated_dsn):
+    return async_sessionmaker(program.async_engine(migrated_dsn))
+
+
+async def insert(session):
+    await session.execute(text(BOOK))
+
+
+async def decline():
+    raise PermissionError
+
+
+def states(outcomes):
+    return {case: state for case, (state, _) in outcomes.items()}
+
+
+@pytest.mark.parametrize("joins", [True, False])
+async def test_only_a_rollback_that_a_failure_has_caused_is_exempt(finish, sessions, joins):
+    undone = []
+
+    async def flow(ctx, case: str):
+        async def charge():
+            await ctx.step("charge", decline, raises=PermissionError)
+
+        try:
+            async with sessions() as session, session.begin() if case == "explicit" else nullcontext():
+                await session.execute(text("SELECT 1"))
+                await ctx.step("book", insert, session, conn=session if joins else None)
+                if case == "caught inside":
+                    with suppress(PermissionError):
+                        await charge()
+                elif case in ("explicit", "refund"):
+                    await charge()
+                elif case == "own error":
+                    raise ValueError
+        except PermissionError:
+            if case == "refund":
+                await ctx.step("refund", int)
+                if joins:
+                    await ctx.sleep("replay", 0.05)
+        except ValueError:
+            await ctx.step("undo", undone.append, case)
+            raise
+        if case == "unrelated except":
+            try:
+                raise KeyError
+            except KeyError:
+                await ctx.step("ship", int)
+        elif case == "later failure":
+            with suppress(PermissionError):
+                await charge()
+
+    lost = ["unrelated except", "later failure", "caught inside"]
+    outcomes = await finish(flow, [*lost, "own error", "explicit", "refund"])
+    assert states(outcomes) == dict.fromkeys([*lost, "own error"], "failed") | {"explicit": "done", "refund": "done"}
+    assert all("Step 'book'" in outcomes[case][1] for case in lost), outcomes
+    assert undone == ["own error"]
+
+
+async def test_a_transaction_that_ends_inside_a_step_is_left_to_the_step(finish, sessions):
+    async def dry_run(how):
+        async with sessions() as session:
+            await insert(session)
+            await getattr(session, how)()
+
+    async def flow(ctx, how: str):
+        await ctx.step("try", dry_run, how)
+
+    assert states(await finish(flow, ["rollback", "close"])) == {"rollback": "done", "close": "done"}
+
+
+async def test_a_replay_may_repeat_a_transaction(finish, sessions, bench):
+    async def flow(ctx, case: str):
+        async with sessions() as session:
+            for has_conflict in (True, False):
+                await session.execute(text("SAVEPOINT s"))
+                await ctx.step("a", insert, session, conn=session)
+                await ctx.step("b", insert, session, conn=session)
+                if not has_conflict or case == "commit":
+                    await session.commit()
+                    await ctx.sleep(f"replay-{has_conflict}", 0.05)
+                else:
+                    await (session.rollback() if case == "rollback" else session.execute(text("ROLLBACK TO s")))
+
+    outcomes = await finish(flow, ["rollback", "savepoint", "commit"])
+    assert states(outcomes) == {"rollback": "done", "savepoint": "done", "commit": "failed"}, outcomes
+    assert "'a' is used twice" in outcomes["commit"][1]
+    assert await bench.value("SELECT count(*) FROM ledger") == 6
+
+
+async def test_a_step_that_only_reads_needs_no_commit(finish, sessions):
+    seen = {}
+
+    async def flow(ctx, case: str):
+        async def read():
+            return await session.scalar(text("SELECT random()"))
+
+        async def add():
+            session.add(Entry(cents=1))
+
+        async with sessions() as session:
+            await session.execute(text("SELECT 1"))
+            seen.setdefault(case, []).append(await ctx.step("read", read, conn=session))
+            await ctx.step("second", add if case == "add" else read, conn=session)
+            if case == "step inside":
+                await ctx.step("mail", int)
+        if case == "step":
+            await ctx.step("mail", int)
+        await ctx.sleep("replay", 0.05)
+
+    reads = ["sleep", "step", "step inside"]
+    outcomes = await finish(flow, [*reads, "add"])
+    assert states(outcomes) == dict.fromkeys(reads, "done") | {"add": "failed"}, outcomes
+    assert all(len(seen[case]) > 1 and len(set(seen[case])) == 1 for case in reads), seen
+
+
+async def test_the_advice_for_a_savepoint_skips_an_item(finish, sessions, bench):
+    async def flow(ctx, where: str):
+        async def book(item):
+            await insert(session)
+            if item == 1 and where == "in the step":
+                raise ValueError
+            return await session.scalar(text("SELECT random()"))
+
+        async with sessions() as session:
+            for item in range(3):
+                with suppress(ValueError):
+                    async with session.begin_nested():
+                        await ctx.step(f"book-{item}", book, item, conn=session, raises=ValueError)
+                        if item == 1:
+                            raise ValueError
+            await session.commit()
+        await ctx.sleep("replay", 0.05)
+
+    outcomes = await finish(flow, ["in the task", "in the step"])
+    assert states(outcomes) == {"in the task": "failed", "in the step": "done"}, outcomes
+    assert "as to a savepoint, raise an exception inside the step's function" in outcomes["in the task"][1]
+    assert await bench.value("SELECT count(*) FROM ledger") == 2

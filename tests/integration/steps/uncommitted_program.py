@@ -55,7 +55,7 @@ def plain(ctx, case: list):
             execute(conn, "ROLLBACK TO s")
         elif how != "with the success":
             end(conn, how)
-        if then == "repeat" and ctx.job.lease.epoch == 1:
+        if then == "repeat":
             execute(conn, "SELECT 1")
             ctx.step("book", book, conn=conn)
         elif then == "step":
@@ -89,7 +89,7 @@ async def coroutine(ctx, case: list):
             await conn.close()
         elif how != "with the success":
             await end(conn, how)
-        if then == "repeat" and ctx.job.lease.epoch == 1:
+        if then == "repeat":
             await ctx.step("book", book, conn=conn)
         elif then == "step":
             await ctx.step("mail", int)

@@ -139,6 +139,21 @@ def is_django(conn: Any) -> bool:
     return _library(conn) == "django"
 
 
+def is_explicit(conn: Any) -> bool:
+    """Returns whether the handler has begun a connection's open transaction itself, rather than by a first query."""
+    match _library(conn):
+        case "asyncpg" | "rota":
+            return True
+        case "psycopg" | "psycopg2":
+            return bool(conn.autocommit)
+        case "django":
+            return bool(conn.in_atomic_block and conn.commit_on_exit)
+        case "sqlalchemy":
+            origin = getattr(getattr(conn, "sync_session", conn).get_transaction(), "origin", None)
+            return origin is not None and origin.name == "BEGIN"
+    return False
+
+
 def is_closed(conn: Any) -> bool:
     """Returns whether a connection of asyncpg, psycopg or Django is closed. The server may not have noticed yet."""
     with suppress(Exception):  # It has been returned to its pool.
@@ -167,6 +182,14 @@ async def state_of(conn: Any) -> TransactionState:
     row = await _fetch(conn, _STATE.format(function=function))
     only_reads = bool(row["xact"] and row["sees_locks"]) and not (await _fetch(conn, _WRITE_LOCKS))["locks"]
     return TransactionState(row["xact"], row["changes"], unflushed, only_reads)
+
+
+async def state_if_known(conn: Any, *, may_be_unsupported: bool) -> TransactionState | None:
+    """Like `state_of`, but returns None if the connection has no transaction or cannot be queried."""
+    with suppress(Exception):
+        if is_in_transaction(conn) and (not may_be_unsupported or await is_supported(conn)):
+            return await state_of(conn)
+    return None
 
 
 async def innermost_transaction(conn: Any) -> str | None:

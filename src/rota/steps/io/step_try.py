@@ -21,7 +21,7 @@ from rota.io.without_loop import without_loop
 from rota.queue.arguments.mistakes import Mistake
 from rota.queue.client.io import early_commits
 from rota.queue.client.io.adapters import is_async, is_sync
-from rota.queue.client.io.transactions import atomic, atomic_sync
+from rota.queue.client.io.transactions import atomic, atomic_sync, unwrapped
 from rota.queue.failures import Failure
 from rota.queue.job import Scope
 from rota.queue.outcomes import HandlerOutcome, Yield, Yielded
@@ -31,7 +31,7 @@ from rota.queue.steps import Failed, Step, StepState, StepType, Succeeded
 from rota.steps.io import sqlalchemy_uses
 from rota.steps.io.branches import Branches
 from rota.steps.io.call import Call
-from rota.steps.io.connections import connections_of
+from rota.steps.io.connections import TransactionState, connections_of, state_if_known
 from rota.steps.io.services import StepServices
 from rota.steps.io.step_timeout import StepTimeout
 from rota.steps.io.threads import Abandonment, StepThreads, start_watched
@@ -495,7 +495,7 @@ class StepTry(Struct):
             # Otherwise the record removes the key, and its lock blocks the job's heartbeats and its other steps.
             # Above READ COMMITTED, the record cannot change the job's row at all.
             await self.services.give_up_key(blocking=blocking)
-        write = await self._call(blocking=blocking)
+        write, has_written = await self._call_in_transaction(unwrapped(conn)[1], blocking=blocking)
         if self.current._stop_seen:
             # Its work may be incomplete, so its transaction must not commit.
             raise asyncio.CancelledError
@@ -507,8 +507,19 @@ class StepTry(Struct):
         written = await self.services.write_on(conn, write, blocking=blocking)
         step = self.branches.accepted(write.name, StepType.STEP, written)
         if not self.commits:
-            self.branches.commits.add(write, conn)
+            self.branches.commits.add(write, conn, has_written=has_written)
         return step
+
+    async def _call_in_transaction(self, conn: Any, *, blocking: bool) -> tuple[Succeeded, bool]:
+        """Like `_call`, and returns whether the function may have written."""
+        if self.commits:
+            return await self._call(blocking=blocking), True
+        state = partial(state_if_known, conn, may_be_unsupported=self.services.runs_alone)
+        # An earlier record is a change too. Without one, a query would keep the function from setting the isolation.
+        before = await state() if self.branches.commits.holds_read(conn) else None
+        write = await self._call(blocking=blocking)
+        after = await state()
+        return write, after is None or bool(after.unflushed) or after.has_written_since(before or TransactionState())
 
     async def _store_raised(self, error: BaseException, failed: FailedTry, *, blocking: bool) -> Tried:
         name, services, place = self.call.name, self.services, self.place

@@ -23,8 +23,9 @@ from rota.queue.client.io.transactions import is_in_transaction
 from rota.queue.outcomes import Again, Cancelled, Fail, HandlerOutcome
 from rota.queue.steps import Succeeded, Uncommitted
 from rota.steps.final_errors import final_error
-from rota.steps.io.connections import TransactionState, is_django, is_supported, state_of
+from rota.steps.io.connections import TransactionState, is_django, is_explicit, is_supported, state_of
 from rota.steps.io.services import StepServices
+from rota.steps.rollbacks import Rollbacks
 
 CLOSING_S: Final = 1.0
 """How long the server may take to abort the transaction of a connection that the handler has closed."""
@@ -86,15 +87,17 @@ class Transactions:
 
     Attributes:
         written: Each step that has a transaction in its record, with the steps that ran concurrently in it.
+        rollbacks: Those that the failure of a later step may roll back.
     """
 
     def __init__(self, services: StepServices) -> None:
         self.written: dict[str, list[str]] = {}
+        self.rollbacks = Rollbacks()
         self._services = services
         self._watches: dict[int, _Watch] = {}
         self._in_django: dict[str, _DjangoCommit] = {}
-        self._before_failure: set[str] = set()
-        """The steps after which the handler has received a failure. The job may succeed without their changes."""
+        self._explicit: set[str] = set()
+        """The steps whose transactions are explicit."""
         self._marked: list[str] = []
         """The rolled-back steps that the store has reported before the end of the run."""
 
@@ -138,19 +141,24 @@ class Transactions:
 
     def _note(self, name: str, watch: _Watch) -> None:
         self.note(name, watch.finished)
+        if is_explicit(watch.conn):
+            self._explicit.add(name)
         if is_django(watch.conn) and watch.conn.in_atomic_block:
             self._in_django[name] = _DjangoCommit(watch.conn)
 
-    def note_failure(self) -> None:
-        """Records that the handler receives the failure of a step, which it may answer with a rollback."""
-        self._before_failure.update(self.written)
+    async def held(self, *, blocking: bool) -> dict[str, bool]:
+        """Returns the steps whose changes are still in an open transaction, each with whether that is explicit."""
+        if not self.written:
+            return {}
+        found = await self._check(self._rolled_back_in_django(), wait_s=0.0, blocking=blocking)
+        self._marked += found.rolled_back
+        return {name: name in self._explicit for name in found.still_open if name not in self._marked}
 
     async def before_finish(self, *, blocking: bool) -> None:
         """Raises `StepError` if a step was rolled back. An open transaction may still commit with the success."""
-        found = await self._check(self._rolled_back_in_django(), wait_s=0.0, blocking=blocking)
-        self._marked += found.rolled_back
+        await self.held(blocking=blocking)
         for name in self._marked:
-            if name not in self._before_failure:
+            if not self.rollbacks.is_caused(name):
                 raise lost_write(name, "before ctx.finish_with")
 
     def _rolled_back_in_django(self) -> list[str]:
@@ -203,7 +211,7 @@ class Transactions:
         found = await self._check(self._rolled_back_in_django(), wait_s=wait_s, blocking=blocking)
         names = self._marked + found.rolled_back
         if succeeds:
-            names = [name for name in names if name not in self._before_failure]
+            names = [name for name in names if not self.rollbacks.is_caused(name)]
         # A test may run inside a transaction of its own, as Django's TestCase does.
         if succeeds and found.still_open and not self._services.runs_alone:
             return _left_open(found.still_open[0], "the task")
