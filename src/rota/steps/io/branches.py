@@ -12,12 +12,13 @@ like that task's outcome to `asyncio.wait`, or to `asyncio.gather` with `return_
 import asyncio
 import inspect
 import math
+import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
 from msgspec import structs
 
-from rota.errors import LeaseLost, StepError
+from rota.errors import LeaseLost, StepError, StepFailed
 from rota.interfaces.suspension import SUSPENDING
 from rota.io.logs.log import get_logger
 from rota.queue.arguments.mistakes import Warn
@@ -76,6 +77,9 @@ class Branches:
         self.transactions = Transactions(services)
         self.commits = Commits(services)
         self.records = Records(services, self.clock, self.commits.joined)
+        self.has_failure_in_transaction = False
+        self._held: dict[str, tuple[dict[str, bool], dict[str, bool]]] = {}
+        """The result of `held_steps` for each call that is about to raise its failure."""
         self.warn = warn
         self.logs = RepeatedLogs(is_replay=bool(services.job._has_steps))
         self.cancelled: str | None = None
@@ -142,14 +146,36 @@ class Branches:
         if call.type is not StepType.STEP:
             raise used_twice(call.name)
         first = self.commits.repeated[call.name]
-        call.number, call.after_turn = first.number, first.after_turn or 0
+        call.number, call.after_turn = first.number or 0, first.after_turn or 0
         if first.turn is not None:
             replay.turns.take_again(call.name, first.turn)
 
+    async def held_steps(self, *, is_alone: bool, blocking: bool) -> tuple[dict[str, bool], dict[str, bool]]:
+        """Returns the steps in open transactions of the handler: those with `conn=`, and the others."""
+        joined = await self.commits.held(is_alone=is_alone, blocking=blocking)
+        return joined, await self.transactions.held(blocking=blocking)
+
+    async def check_rollbacks(self, *, is_alone: bool, blocking: bool) -> None:
+        """Finds out at a later call which transactions the failure of a step has rolled back."""
+        handled = sys.exception()
+        joined, written = await self.held_steps(is_alone=is_alone, blocking=blocking)
+        self.commits.rollbacks.note_call(joined, handled, is_alone=is_alone)
+        self.transactions.rollbacks.note_call(written, handled, is_alone=is_alone)
+        self.has_failure_in_transaction = bool(self.commits.rollbacks.pending or self.transactions.rollbacks.pending)
+
+    async def before_failure(self, call: Call) -> None:
+        """Finds the steps that the failure of a call can still roll back."""
+        if self.commits.joined or self.transactions.written:
+            is_alone = self.scheduler.is_alone(call)
+            self._held[call.name] = await self.held_steps(is_alone=is_alone, blocking=call.blocking)
+
     def note_failure(self, name: str, raised: Exception | None) -> None:
         """Records that the handler receives the failure of a step, as `raised` if the step has that in `raises`."""
-        self.commits.note_failure()
-        self.transactions.note_failure()
+        joined, written = self._held.pop(name, ({}, {}))
+        failure = StepFailed if raised is None else type(raised)
+        self.commits.rollbacks.note_failure(failure, joined)
+        self.transactions.rollbacks.note_failure(failure, written)
+        self.has_failure_in_transaction |= bool(joined or written)
         if isinstance(raised, POSTPONEMENTS):
             self._postponements[name] = raised
 
@@ -160,6 +186,8 @@ class Branches:
     async def before_finish(self, conn: Any, *, blocking: bool) -> None:
         """Raises if `finish_with` would end the job as done although the changes of a step are lost."""
         can_wait = not (blocking and self._task is not None and asyncio._get_running_loop() is self._task.get_loop())
+        if can_wait and self.has_failure_in_transaction:
+            await self.check_rollbacks(is_alone=False, blocking=blocking)
         await self.commits.before_finish(conn, can_wait=can_wait, blocking=blocking)
         if can_wait:
             if self.transactions.written:
@@ -465,10 +493,10 @@ class Branches:
         goes_on = waits or (self._has_succeeded(returned, error) and self.cancelled is None)
         self.clock.hold(paused=True)
         try:
-            failure = await self.commits.error_at_end(blocking=blocking)
+            failure = await self.commits.error_at_end(goes_on=goes_on, blocking=blocking)
         finally:
             self.clock.hold(paused=False)
-        if failure is None or not goes_on:
+        if failure is None:
             return error
         self._suspension = None
         return failure

@@ -273,7 +273,7 @@ class StepRun:
         replayed: list[Any] = []
         prepare = None
         if self.services.job.lease.epoch > 1:
-            prepare = partial(self._store_added_fields, signature, replayed, blocking)
+            prepare = partial(self._prepare_result, options.conn, signature, replayed, blocking=blocking)
         step = await self._call(name, STEP, advance, blocking=blocking, before_turn=prepare)
         if step.state is FAILED:
             # An error group's fingerprint includes the text of these two statements, and their function's name.
@@ -286,11 +286,15 @@ class StepRun:
             return replayed[0]
         return result_of(step, signature) if step.notes else decode_result(name, step.result, signature.decode)
 
-    async def _store_added_fields(
-        self, signature: Signature, replayed: list[Any], blocking: bool, step: Step, replay: Replay
+    async def _prepare_result(
+        self, conn: Any, signature: Signature, replayed: list[Any], step: Step, replay: Replay, *, blocking: bool
     ) -> None:
-        """Stores what a changed class has added to a step's result, and leaves that result in `replayed`."""
-        if step is not replay.stored.get(step.name) or not may_gain_fields(step, signature.plan):
+        """Checks a replayed step. If a changed class adds to its result, stores that and leaves it in `replayed`."""
+        if step is not replay.stored.get(step.name):
+            return
+        if conn is not None or self.branches.commits.repeated:
+            await self.branches.commits.before_replay(step, conn, blocking=blocking)
+        if not may_gain_fields(step, signature.plan):
             return
         try:
             # A call that is cancelled meanwhile asks again, and must store the same.
@@ -666,6 +670,8 @@ class StepRun:
         replay = self._replay or await self._load(call)
         if not call.number:
             branches.begin(call, replay)
+            if branches.has_failure_in_transaction:
+                await branches.check_rollbacks(is_alone=branches.scheduler.is_alone(call), blocking=blocking)
         if (notes := self._payload_notes) is not None and call.cancellation is None:
             await self.services.replace_notes(None, notes, blocking=blocking)
             self._payload_notes = None
@@ -704,6 +710,8 @@ class StepRun:
                 unstored = branches.order(call)
         if before_turn is not None and step is not None and step.state is StepState.DONE:
             await before_turn(step, replay)
+        elif step is not None and step.state is FAILED:
+            await branches.before_failure(call)
         if step is not None and unstored is not None and not (call.is_timeout or branches.scheduler.is_alone(call)):
             await self._store_turn(call, step, unstored)
             unstored = None
