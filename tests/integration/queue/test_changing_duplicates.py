@@ -83,9 +83,8 @@ async def test_a_job_waits_when_each_attempt_meets_a_new_duplicate(store: Conten
         await store.enqueue(NewJob("work", dedupe=rota.queued_key(mode)))
         (job,) = await store.claim([ClaimRequest("work", 1, 300.0, 3)], holder=HOLDER)
         await WAYS_BACK[way](store, job.lease)
-        has_succeeded = way.startswith("again") and mode != "merge"
-        assert (await store.show(job.id))[0].state is (State.DONE if has_succeeded else State.QUEUED), mode
-        assert len(await store.steps.dependencies(job.id, None)) == (mode != "merge" and not has_succeeded)
+        assert (await store.show(job.id))[0].state is State.QUEUED, mode
+        assert len(await store.steps.dependencies(job.id, None)) == (mode != "merge")
     follow_ups = await store.database.fetch("SELECT id FROM rota.open_jobs WHERE kind = 'next'")
     assert len(follow_ups) == (len(modes) if "follow-up" in way else 0)
 

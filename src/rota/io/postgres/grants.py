@@ -40,7 +40,7 @@ _PRIVILEGES: Final = {
             webhook_emitted_events webhook_event_deliveries""",
         _WRITE: """recorded_calls schedules celery_values celery_schedules celery_chords celery_chord_parts
             celery_messages celery_subscriptions celery_bindings celery_old_brokers""",
-        _CALL: "job_exists can_await runs_after",
+        _CALL: "job_exists can_await runs_after proof_exists",
     },
     Use.WORKER: {
         _WRITE: """open_jobs ended_jobs tries job_logs batches throttle_keys failure_handlers retention
@@ -53,7 +53,8 @@ _PRIVILEGES: Final = {
         "SELECT ON": f"jobs deleted_dependents declared_kinds connected_runners session_callers {_SUMMARIES}",
         "SELECT, INSERT ON": "cancelled_parents",
         "INSERT ON": "pending_successes",
-        _CALL: f"apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since {_MONITORING}",
+        _CALL: f"""apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since
+            compensating_since kept_result {_MONITORING}""",
     },
     Use.READER: {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys
@@ -62,7 +63,7 @@ _PRIVILEGES: Final = {
             servers declared_kinds passes schedules pauses queue_pauses starts limit_overrides key_holds
             runner_connections connected_runners session_callers
             runner_jobs runner_rejections runner_devices gateways disabled_organisations {_SUMMARIES}""",
-        _CALL: _MONITORING,
+        _CALL: f"kept_result {_MONITORING}",
     },
     Use.GATEWAY: {
         _WRITE: """open_jobs ended_jobs gateways runner_jobs runner_sessions runner_rejections usage_records
