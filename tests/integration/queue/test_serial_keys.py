@@ -120,9 +120,7 @@ async def test_a_locked_job_gets_its_priority_later(store, conns):
 async def test_a_role_that_cannot_update_jobs_cannot_raise_a_priority(conns):
     await conns[0].execute("BEGIN; GRANT USAGE ON SCHEMA rota TO pg_monitor; SET LOCAL ROLE pg_monitor")
     with pytest.raises(asyncpg.WithCheckOptionViolationError):
-        await conns[0].execute(
-            "INSERT INTO rota.priority_requests VALUES (now(), 'priority', '', NULL, 5)"
-        )
+        await conns[0].execute("INSERT INTO rota.priority_requests VALUES (now(), 'priority', '', NULL, 5)")
 
 
 async def test_a_dropped_duplicate_delays_no_move_cancel_or_other_job(store, conns):
