@@ -1,5 +1,7 @@
 """A batch waits for the jobs that hold the keys of its jobs, unless that wait may never end."""
 
+from typing import Any
+
 import pytest
 
 import rota
@@ -261,6 +263,21 @@ async def test_a_task_that_holds_a_key_of_its_own_batch_may_look_at_it(target):
         await app.enqueue(crawl.using(dedupe=open_key("root")).new("root"))
         await drain()
     assert seen == ["leaf", "root"]
+
+
+async def test_the_entry_has_the_result_of_the_holder_with_its_type(target):
+    app = app_on(target)
+
+    # Only the notes of this result say that its JSON string stands for bytes.
+    @app.task
+    async def render() -> Any:
+        return b"page"
+
+    async with draining(app) as drain:
+        job = render.using(dedupe=open_key("k")).new()
+        batch = await app.enqueue_batch([job, job])
+        await drain()
+        assert [one.result for one in await app.batch_results(batch.id)] == [b"page", b"page"]
 
 
 @pytest.mark.parametrize(("polls", "state"), [(False, State.DONE), (True, State.FAILED)])

@@ -83,6 +83,20 @@ async def test_every_way_to_enqueue_adds_its_jobs_once(program):
     assert sorted(program.mails) == sorted(once + twice * 2)
 
 
+async def test_equal_calls_that_only_a_retry_reaches_each_add_a_job(program):
+    @program.app.job(retry=rota.Fixed(60))
+    async def flow(ctx):
+        await ctx.step("start", lambda: None)
+        await program.mail.aenqueue("same")
+        if ctx.job.tries == 1:
+            raise rota.Retry
+        for _ in range(2):
+            await program.mail.aenqueue("same")
+
+    (job,) = await program.run(flow)
+    assert (job.state, program.mails) == ("done", ["same"] * 3)
+
+
 async def test_a_webhook_event_is_emitted_once(program):
     app, seen = program.app, []
 
