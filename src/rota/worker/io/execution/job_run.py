@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import sys
 import threading
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator
@@ -41,6 +42,7 @@ from rota.queue.job import ClaimedJob
 from rota.queue.progress import Progress
 from rota.queue.steps import Rejected
 from rota.queue.streams import Emitted
+from rota.steps.io import sqlalchemy_uses
 from rota.worker.children.child_calls import (
     ExecAbandoned,
     ExecReply,
@@ -236,6 +238,8 @@ class JobRun(Host):
         self.warned = None
         self.written = None
         self.yield_asked = False
+        if sqlalchemy_uses.ORM in sys.modules and sqlalchemy_uses.ORM not in sqlalchemy_uses.LISTENING:
+            sqlalchemy_uses.listen(sqlalchemy_uses.ORM)
 
     @property
     def schema(self) -> str:
