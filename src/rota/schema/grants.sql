@@ -45,7 +45,8 @@ CREATE FUNCTION :"schema".grant_rules()
            (101, true,  'INSERT', 'servers',         NULL,      '{}'),
            (101, false, 'SELECT', 'dependencies',    NULL,      '{deleted_dependents}'),
            (101, false, NULL,     'messages',        NULL,      '{rejected_values}'),
-           (101, false, 'INSERT', 'ended_jobs',      'SELECT, INSERT', '{cancelled_parents}'),
+           (101, false, 'INSERT', 'tries',           'SELECT, INSERT', '{cancelled_parents}'),
+           (101, false, 'INSERT', 'tries',           'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}'),
            (101, false, 'INSERT', 'forever_keys',    'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}')
 $$;
 

@@ -36,7 +36,7 @@ _PRIVILEGES: Final = {
         "SELECT, INSERT, UPDATE ON": "open_jobs throttle_keys batches",
         "SELECT, INSERT ON": "forever_keys",
         "SELECT ON": "waiting webhook_targets",
-        "INSERT ON": """pending_signals pending_messages pending_wakes dependencies
+        "INSERT ON": """pending_signals pending_messages pending_wakes dependencies priority_requests
             webhook_emitted_events webhook_event_deliveries""",
         _WRITE: """recorded_calls schedules celery_values celery_schedules celery_chords celery_chord_parts
             celery_messages celery_subscriptions celery_bindings celery_old_brokers""",
