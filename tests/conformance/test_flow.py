@@ -101,17 +101,8 @@ REPETITIONS = [(queued_key("k"), None), (replace_key("k"), None), (replace_key("
 
 
 @pytest.mark.parametrize(("key", "payload"), REPETITIONS)
-async def test_again_with_a_queued_duplicate_ends_the_job(queue: Queue, key, payload) -> None:
-    lease = await queue.claim_one(await queue.add(dedupe=key))
-    duplicate = await queue.add(dedupe=key)
-    assert await queue.finish_one(lease, Outcome.AGAIN, payload=payload, keyed=True) is State.DONE
-    await queue.claim_one(duplicate)
-
-
-@pytest.mark.parametrize(("key", "payload"), REPETITIONS)
-async def test_again_waits_for_a_duplicate_if_its_outcome_is_needed(queue: Queue, key, payload) -> None:
+async def test_again_waits_for_a_queued_duplicate(queue: Queue, key, payload) -> None:
     job_id = await queue.add(dedupe=key)
-    await queue.add("report", after=(job_id,))
     lease = await queue.claim_one(job_id)
     duplicate = await queue.add(dedupe=key)
     await queue.finish_one(lease, Outcome.AGAIN, payload=payload, keyed=True)

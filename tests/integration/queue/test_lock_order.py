@@ -170,7 +170,8 @@ async def test_no_deadlock_with_a_completion_that_has_follow_ups(store: Store, c
     await asyncio.gather(adding, completing)
     rows = await store.database.fetch("SELECT dedupe_key FROM rota.open_jobs WHERE state = 'queued' ORDER BY 1")
     own_is_queued = reuses_key or complete is run_again
-    assert [row[0] for row in rows] == ["a", "g", *["m"] * own_is_queued, "z"]
+    waits_for_duplicate = complete is run_again and own == "queued m"
+    assert [row[0] for row in rows] == ["a", "g", *["m"] * own_is_queued, "z", *[None] * waits_for_duplicate]
 
 
 async def test_follow_ups_keep_their_order_around_the_key_of_their_job(store: Store) -> None:
