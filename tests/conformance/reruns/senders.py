@@ -64,6 +64,10 @@ class Senders:
             is_new = await send(self._job, one.name, one.value, conn=conn)
         except rota.SignalRefused as refusal:
             world.note(f"the {one.type} {one.name} is refused")
+            if any(step.name == one.name and step.state == "cancelled" for step in await app.steps(self._job)):
+                # As for an ended job, the sender repeats it, because a restart would wait for it again.
+                self._unsent.append(one)
+                return
             assert self._is_late(one), f"input that is in time is refused: {refusal}"
             return
         world.note(f"the {one.type} {one.name} brings {one.value}")
