@@ -470,7 +470,8 @@ class Branches:
             error = await self._check_transactions(returned, error, blocking=blocking)
         if isinstance(error, KeyboardInterrupt):
             return error
-        if (replay := await self.records.repair_at_end(blocking=blocking)) is None:
+        may_succeed = self._may_succeed(returned, error)
+        if (replay := await self.records.repair_at_end(may_succeed=may_succeed, blocking=blocking)) is None:
             return error
         self._suspension = replay
         return Suspended(replay)
@@ -490,7 +491,7 @@ class Branches:
     ) -> BaseException | None:
         """Returns the error with which the run ends. After a failure, a rollback is normal."""
         waits = self._suspension is not None and self._waits_for_event
-        goes_on = waits or (self._has_succeeded(returned, error) and self.cancelled is None)
+        goes_on = waits or (self._may_succeed(returned, error) and self.cancelled is None)
         self.clock.hold(paused=True)
         try:
             failure = await self.commits.error_at_end(goes_on=goes_on, blocking=blocking)
@@ -508,11 +509,15 @@ class Branches:
                 self.scheduler.release(call, _too_late(call))
 
     def _has_succeeded(self, returned: Any, error: BaseException | None) -> bool:
+        if not self._may_succeed(returned, error):
+            return False
+        return isinstance(error or returned, Again) or not self._services.must_stop()
+
+    def _may_succeed(self, returned: Any, error: BaseException | None) -> bool:
+        """A task that returns can end as done, even if it was asked to stop."""
         if self._suspension is not None or self._services.has_finished():
             return False
-        if isinstance(error or returned, Again):
-            return True
-        return error is None and not isinstance(returned, HandlerOutcome) and not self._services.must_stop()
+        return isinstance(error or returned, Again) or (error is None and not isinstance(returned, HandlerOutcome))
 
     def _cancel_steps(self) -> None:
         for call in list(self.scheduler.calls.values()):

@@ -109,10 +109,11 @@ class Records:
                 received, stored, with_conn=self.with_conn, tried=self.tried, progress_step=self.progress_step
             )
 
-    async def repair_at_end(self, *, blocking: bool) -> Suspension | None:
+    async def repair_at_end(self, *, may_succeed: bool, blocking: bool) -> Suspension | None:
         """Stores lost records again. Returns a suspension if a replay must replace the handler's outcome at once."""
         services = self._services
-        if not self._is_due(blocking=blocking) or services.must_stop() or services.has_finished():
+        is_stopped = services.must_stop() and not may_succeed
+        if not self._is_due(blocking=blocking) or is_stopped or services.has_finished():
             return None
         await self._check(blocking=blocking)
         return await self._repair(blocking=blocking) if self._loss.names else None

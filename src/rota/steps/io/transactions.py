@@ -203,7 +203,8 @@ class Transactions:
         """
         is_success = isinstance(ending, Again) or not isinstance(ending, BaseException | HandlerOutcome)
         succeeds = is_success and not suspended
-        if self._services.must_stop() or self._services.has_finished():
+        # A task that returns can end as done, even if it was asked to stop.
+        if (self._services.must_stop() and not succeeds) or self._services.has_finished():
             return None
         wait_s = CLOSING_S if self.written.keys() - self._in_django.keys() else 0.0
         if succeeds and self._services.runs_alone:
