@@ -169,6 +169,18 @@ CASES: Final = {
         Program((Offer(0, accepted_at=50), Approval(1, approved_at=60))),
         History(),
     ),
+    "a lost race still refuses its signal after a retry": (
+        Program((Offer(0, accepted_at=50),)),
+        History((Fault("0:answer", "loses its lease", times=2),), (Retry(),)),
+    ),
+    "a retry from a deadline restarts its open race": (
+        Program((Offer(0, accepted_at=50),)),
+        History(retries=(Retry("from step", "0:closed"),), cancel_at=40),
+    ),
+    "a job that returns after a cancel is not done without a rolled-back step": (
+        Program((Transfer(0, library="SQLAlchemy", passes_conn=False), Newsletter(1))),
+        History((*DEBIT_IS_ROLLED_BACK, Fault("1:lookup-0", "is cancelled with its children", times=1))),
+    ),
     "a race waits for the commit of a signal that was sent in time": (
         Program((Offer(0, accepted_at=40),)),
         History(slow_commits=True),

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from msgspec import Struct, structs
 
 from rota.queue.history.retry_races import WITH_EFFECT, Races
-from rota.queue.steps import FAILED, STEP, WAITING, Step, StepState, StepType, has_reached, timer_of
+from rota.queue.steps import FAILED, STEP, TIMEOUT_NAME, WAITING, Step, StepState, StepType, has_reached, timer_of
 
 
 class StepChanges(Struct, frozen=True, omit_defaults=True):
@@ -54,6 +54,10 @@ def continued(steps: Sequence[Step], failed_step: str | None, failed_joins: Coll
     # A join that waits again gets its whole timeout again.
     timers = set(map(timer_of, joins))
     deleted.update(step.name for step in kept if step.name in timers and step.type is StepType.SLEEP)
+    # The winner of a race wins again, so its losers must go on refusing their signals.
+    winners = {step.name for step in kept if step.state is StepState.DONE and not step.abandoned}
+    winners = {name for name in winners - deleted - set(joins) if not TIMEOUT_NAME.search(name)}
+    deleted.difference_update(step.name for step in steps if winners.intersection(step.rivals or ()))
     return StepChanges(
         reopened=[step.name for step in stopped if step.name not in deleted],
         deleted=sorted(deleted),
@@ -79,6 +83,9 @@ def cleared(changes: StepChanges, steps: Sequence[Step], first: int, failed_join
     late = [step for step in earlier if step.name in restored and step.type not in WITH_EFFECT and races.has_lost(step)]
     deleted.update(step.name for step in [*winners, *late, *races.passed_over(earlier, taken_back)])
     deleted.update(changes.deleted)
+    # A race that is still open starts again too. Its waits would otherwise not know their deadlines.
+    names = {step.name for step in later}
+    deleted.update(step.name for step in earlier if step.state is WAITING and names.intersection(step.rivals or ()))
     # Only clearing gives a step a new idempotency key, so a later step must not be deleted before that.
     deleted.difference_update(step.name for step in later)
 

@@ -121,7 +121,9 @@ class Story:
         self._is_sending = False
         if job_id in self._cancelled and self.program.key != "forever":
             self._violations.append(f"version {version} is dropped for a job that is cancelled")
-        if job_id not in self._running:
+        # An open or forever key does not keep its job from starting before the commit.
+        is_held = request.way != "transaction" or self.program.key not in ("open", "forever")
+        if is_held and job_id not in self._running:
             self._priorities[job_id] = max(request.priority, self._priorities.get(job_id, 0))
 
     async def _send(self, request: Request, version: int) -> rota.JobId:

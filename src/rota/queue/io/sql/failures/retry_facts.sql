@@ -55,7 +55,7 @@ SELECT CAST(json_strip_nulls(json_build_object(
     'steps', ARRAY(
         SELECT to_json(step) FROM (
             SELECT s.name, s.type, s.state, s.number, left(s.result, 0) AS result, s.error_class, s.started_at, s.ended_at,
-                   s.due_at, s.turn, s.after_turn, s.missed_turn, s.abandoned, s.follows_failure
+                   s.due_at, s.turn, s.after_turn, s.missed_turn, s.abandoned, s.follows_failure, s.rivals
             FROM :"schema".steps AS s
             WHERE s.job_id = e.id AND s.number IS NOT NULL
               AND (s.number >= bounds.first_number OR s.type = 'wait' OR s.after_turn = bounds.last_after_turn
