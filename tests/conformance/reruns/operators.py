@@ -84,7 +84,8 @@ class Operator:
         elif choice.from_step is not None:
             named = " ".join(note for note in plan.notes if note.startswith("It repeats"))
             world.allow_repeats(lambda action: action == choice.from_step or repr(action) in named)
-            world.allow_repeats(lambda action: ":mail-" in action and f"after step '{part_of(action)}:open'" in named)
+            preceding = named.partition("after step")[2]
+            world.allow_repeats(lambda action: ":mail-" in action and f"'{part_of(action)}:open'" in preceding)
             world.allow_repeats(lambda action: is_page(action) and plan.changes.clears_progress)
         if choice.clears:
             self._forgotten_bookings = set(world.bookings(version))

@@ -195,7 +195,8 @@ class Story:
             return
         written = max(self._items.values(), default=0)
         failed = await self._app.jobs.list(task=self._tasks.sync, state="failed")
-        outdated = [job for job in failed if job.payload["version"] < written]
+        # The other jobs are placeholders of batches, which never run.
+        outdated = [job for job in failed if job.payload["version"] < written and job.id in self._jobs.values()]
         for job in outdated:
             self._note("the operator retries in bulk")
             changes = await self._app.jobs.retry(task=self._tasks.sync, payload={"version": job.payload["version"]})
