@@ -60,6 +60,7 @@ async def cancel_running(queue: Queue, name: str, *, children: bool) -> None:
 async def cancel(queue: Queue, job_id: rota.JobId, *, children: bool) -> None:
     world = queue.world
     world.cancelled_at, world.cancels_children = queue.minute(), children or world.cancels_children
+    world.cancelled_job = job_id
     await queue.app.cancel(job_id, children=children)
 
 

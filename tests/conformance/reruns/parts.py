@@ -79,7 +79,8 @@ class Run:
 
     async def send_mail(self, name: str, **options: Any) -> None:
         """Enqueues a job without `ctx.spawn`."""
-        job = await plain.enqueue(self.mail.using(**options), name, "parent" in options)
+        parent = str(options["parent"]) if "parent" in options else None
+        job = await plain.enqueue(self.mail.using(**options), name, parent)
         self.world.add_job(name, job.id)
 
 

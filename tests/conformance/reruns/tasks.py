@@ -33,9 +33,10 @@ class Tasks:
             return await stage.world.put(name, f"result of {name}", repeatable=True)
 
         @app.task(name="mail")
-        async def mail(name: str, is_child: bool) -> None:
+        async def mail(name: str, parent: str | None) -> None:
             stage.world.ran.add(rota.current().id)
-            if is_child:
+            # A newer version of a cancelled job has children of its own.
+            if parent == str(stage.world.cancelled_job):
                 self._start_child(name)
 
         @app.task(name="dependent")

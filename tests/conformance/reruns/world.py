@@ -40,6 +40,7 @@ class World:
         ran: The jobs of that kind which have run.
         starts: The minute at which a child or a dependent first started.
         cancelled_at: The minute of a cancel, until the operator retries the job.
+        cancelled_job: The job of that cancel.
         cancels_children: Whether that cancel includes the children.
         may_fail: Whether something has happened that may fail the job at once.
         has_gap: Whether a failover has lost a record in the current run.
@@ -60,6 +61,7 @@ class World:
         self.ran: set[rota.JobId] = set()
         self.starts: dict[str, float] = {}
         self.cancelled_at: float | None = None
+        self.cancelled_job: rota.JobId | None = None
         self.cancels_children = False
         self.may_fail = False
         self.has_gap = False
