@@ -58,7 +58,10 @@ import asyncio, contextlib, sys, django, django.conf
 django.conf.settings.TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend"}}
 django.setup()
 from django.db import transaction
-from django.tasks import task
+if django.VERSION >= (6, 0):
+    from django.tasks import task
+else:
+    from django_tasks import task
 from rota.contrib.django.project import project_app
 from rota.testing import drain
 import rota
