@@ -1,5 +1,4 @@
 -- Records the enqueues and messages of a task between its steps, so that a replay does not repeat them.
--- routines: 0ba8db84eb
 
 CREATE TABLE :"schema".recorded_calls (
     job_id     uuid    NOT NULL,

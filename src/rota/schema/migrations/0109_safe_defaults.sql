@@ -1,0 +1,1 @@
+-- Stores the facts that keep tenants, programs and retention periods apart.
