@@ -38,7 +38,7 @@ _UNAVAILABLE_ERRORS: Final = (
 _AT_LIMIT: Final = re.compile(
     "too many clients|too many connections|connection slots are reserved"  # PostgreSQL, also through Neon's proxy
     "|max client connections reached|max clients reached"  # Supavisor
-    "|no more connections allowed",  # PgBouncer
+    "|no more connections allowed|client connections exceeded",  # PgBouncer
     re.IGNORECASE,
 )
 

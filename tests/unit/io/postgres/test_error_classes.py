@@ -5,7 +5,7 @@ import pytest
 
 from rota.errors import DatabaseError
 from rota.io.postgres.database import Target, to_rota_error
-from rota.io.postgres.error_classes import is_data_error, is_outage
+from rota.io.postgres.error_classes import is_at_limit, is_data_error, is_outage
 
 
 @pytest.mark.parametrize(
@@ -40,3 +40,17 @@ def test_an_error_of_the_server_is_classified(state, severity, file, expected):
 
 def test_a_bug_is_neither_a_data_error_nor_an_outage():
     assert not is_data_error(KeyError("ours")) and not is_outage(KeyError("ours"))
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("sorry, too many clients already", True),
+        ("no more connections allowed (max_client_conn)", True),
+        ("client connections exceeded (max_db_client_connections)", True),
+        ("client connections exceeded (max_user_client_connections)", True),
+        ("no such database: shop", False),
+    ],
+)
+def test_each_limit_of_pgbouncer_is_a_reason_to_wait(text, expected):
+    assert is_at_limit(asyncpg.ProtocolViolationError(text)) is expected
