@@ -75,6 +75,9 @@ async def test_concurrent_creates_at_two_replicas_make_one_job(
     del body["idempotencyKey"]
     status, job = await engine.request("POST", "/internal/v1/jobs", json=body | {"spec": {"other": 1}, "priority": 9})
     assert (status, job["jobId"], job["priority"]) == (200, answers[0][1]["jobId"], 0)
+    status, problem = await engine.request("POST", "/internal/v1/jobs", json=body | {"orgId": "another"})
+    assert (status, problem["code"]) == (409, "organisation_differs")
+    assert job["jobId"] not in str(problem)
 
 
 async def test_long_polling_validates_wait_and_drops_disconnected_clients(replica: Replica, engine: Engine) -> None:

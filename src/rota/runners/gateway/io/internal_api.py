@@ -149,6 +149,12 @@ class InternalApi:
             raise Refused(409, "execution_busy", str(held), job_id=held.job_id) from None
         except NotEnoughCredits as error:
             raise Refused(402, "insufficient_credits", str(error)) from None
+        if job.org_id != requested.org_id:
+            raise Refused(
+                409,
+                "organisation_differs",
+                "The job with this idempotency key belongs to another organisation. Use an execution ID of your own.",
+            )
         if not set(requested.required_labels) <= set(job.required_labels):
             raise Refused(409, "labels_differ", "The job with this idempotency key does not require these labels.")
         if not created and not api.same_request(job, requested):
