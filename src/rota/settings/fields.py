@@ -914,6 +914,21 @@ class Settings:
                 object.__setattr__(self, name, checks.stripped(value))
         for name in DURATIONS:
             object.__setattr__(self, name, in_unit_of(name, getattr(self, name)))
+        self._check_bucket_path()
+
+    def _check_bucket_path(self) -> None:
+        """Refuses a path after the bucket's name, unless `objects_prefix` confirms it.
+
+        An installation with such a path may have its objects in the root, where nothing tells them from another's.
+        """
+        if self.objects is None or not self.objects.startswith("s3://"):
+            return
+        bucket, _, path = self.objects.removeprefix("s3://").strip("/").partition("/")
+        if path and path != (self.objects_prefix or "").strip("/"):
+            raise SettingsError(
+                f"The objects setting has the path {path!r}. Set ROTA_OBJECTS=s3://{bucket}, and to use that folder, "
+                f"ROTA_OBJECTS_PREFIX={path}. Objects that were stored without a prefix are in the bucket's root."
+            )
 
     def require_dsn(self) -> str:
         """Returns the connection string: `dsn` if it is set, then `DATABASE_URL`, then that of the `PG*` variables.

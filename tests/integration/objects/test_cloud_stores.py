@@ -34,7 +34,6 @@ from tests.integration.runners.test_media_stores import make_harness
 pytestmark = pytest.mark.ci
 
 MIB = 1024 * 1024
-IGNORED = "path after the bucket's name is ignored"
 
 
 def settings_of(endpoint, objects="s3://media", **more):
@@ -239,25 +238,9 @@ async def test_a_prefix_keeps_an_installation_away_from_the_rest_of_the_bucket(b
         assert {key: await root.read(key) for key in others} == others
 
 
-async def test_a_path_after_the_bucket_warns_and_still_reaches_the_objects_in_the_root(objects_at, caplog):
-    s3 = MinimalS3()
-    s3.objects["old"] = b"old"
-    async with serving(s3.serve) as endpoint:
-        for quiet in objects_at(endpoint, "s3://media/"), objects_at(endpoint, "s3://media/a/", objects_prefix="a"):
-            await quiet.stat("old")
-        assert IGNORED not in caplog.text
-        objects = objects_at(endpoint, "s3://media/shop")
-        assert await objects.read("old") == b"old"
-        await objects.put("new", b"new")
-        await objects.delete("old")
-    assert s3.objects == {"new": b"new"}
-    assert caplog.text.count(IGNORED) == 1 and "ROTA_OBJECTS_PREFIX=shop" in caplog.text
-
-
 @pytest.mark.parametrize(
     ("objects", "prefix", "message"),
     [
-        ("s3://media/a", "b", "has the path 'a'"),
         ("s3://media", "a/../b", "Invalid objects_prefix"),
         ("s3://media", "/", "Invalid objects_prefix"),
         ("folder:objects", "a", "only to S3"),

@@ -84,3 +84,11 @@ def test_a_dsn_and_its_password_are_secrets(name):
 
 def test_the_dsn_that_stands_for_the_pg_variables_is_no_secret():
     assert secrets_of(Settings(fallback_dsn="postgresql://")) == set()
+
+
+def test_a_path_after_the_bucket_is_refused_unless_the_prefix_confirms_it():
+    for prefix in None, "live":
+        with pytest.raises(SettingsError, match="ROTA_OBJECTS_PREFIX=shop/staging"):
+            Settings(objects="s3://media/shop/staging", objects_prefix=prefix)
+    assert Settings(objects="s3://media/shop/", objects_prefix="/shop").objects_prefix == "/shop"
+    assert Settings(objects="s3://media/").objects_prefix is None

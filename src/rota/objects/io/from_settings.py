@@ -7,7 +7,6 @@ from urllib.parse import urlsplit
 lazy from starlette.routing import BaseRoute, Mount
 
 from rota.errors import ObjectError, SettingsError
-from rota.io.logs.log import get_logger
 from rota.objects.credentials import Credentials
 from rota.objects.io.folder import FolderStore
 from rota.objects.io.providers import Provider, provider_of
@@ -24,8 +23,6 @@ FOLDER: Final = "folder:"
 S3: Final = "s3://"
 MOUNT_PATH: Final = "/objects"
 """The path at which a gateway serves a folder store. `objects_url` ends with it, unless a proxy rewrites the path."""
-
-log = get_logger("rota.objects")
 
 
 def store_of(settings: Settings, *, needs_urls: bool = True, outlasts_outage: bool = False) -> ObjectStore:
@@ -52,7 +49,7 @@ def store_of(settings: Settings, *, needs_urls: bool = True, outlasts_outage: bo
             endpoint=endpoint,
             public_endpoint=settings.objects_url,
             bucket=bucket,
-            prefix=_prefix_of(settings, location),
+            prefix=_prefix_of(settings),
             region=settings.objects_region,
             virtual_host=virtual_host,
             credentials=_credentials_of(settings),
@@ -92,20 +89,9 @@ def routes_of(settings: Settings) -> list[BaseRoute]:
     return [Mount(MOUNT_PATH, FolderServer(folder_of(settings), stall_s=settings.objects_stall_s).app())]
 
 
-def _prefix_of(settings: Settings, location: str) -> str:
-    """Returns the folder of the bucket that holds the objects, with its trailing slash, or "" for the root.
-
-    A path in `location` selects none. Installations with such a path have their objects in the root, where nothing
-    tells them from another installation's, so neither moving to the path nor using both places is safe.
-    """
-    path = location.removeprefix(S3).partition("/")[2].strip("/")
+def _prefix_of(settings: Settings) -> str:
+    """Returns the folder of the bucket that holds the objects, with its trailing slash, or "" for the root."""
     if settings.objects_prefix is None:
-        if path:
-            advice = (
-                "Objects are read, written and deleted in the bucket's root. Remove the path from ROTA_OBJECTS, or "
-                f"move your objects to that folder and set ROTA_OBJECTS_PREFIX={path}."
-            )
-            log.warning("path after the bucket's name is ignored", path=path, advice=advice)
         return ""
     prefix = settings.objects_prefix.strip("/")
     try:
@@ -114,10 +100,6 @@ def _prefix_of(settings: Settings, location: str) -> str:
         raise SettingsError(
             f"Invalid objects_prefix {settings.objects_prefix!r}: use a folder such as shop/live."
         ) from None
-    if path not in ("", prefix):
-        raise SettingsError(
-            f"The objects setting has the path {path!r}, but objects_prefix is {prefix!r}. Remove the path."
-        )
     return f"{prefix}/"
 
 
