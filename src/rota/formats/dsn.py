@@ -96,23 +96,27 @@ _INTEGERS: Final = (
     "keepalives_interval",
     "tcp_user_timeout",
 )
+_SERVER_PROOFS: Final[Mapping[str, tuple[str, ...]]] = {
+    "channel_binding": ("disable", "prefer"),
+    "gssencmode": ("disable", "prefer"),
+    "require_auth": (),
+}
+"""Parameters that keep the password from a false server, each with the values that demand nothing.
+
+asyncpg lacks them, and sends the password in clear to a server that asks. A verified certificate protects it instead.
+"""
 _UNSUPPORTED: Final[Mapping[str, tuple[tuple[str, ...], str]]] = {
-    "channel_binding": (("disable", "prefer"), "use sslmode=verify-full to authenticate the server"),
-    "gssdelegation": (("0",), "credentials are not delegated"),
-    "gssencmode": (("disable", "prefer"), "use sslmode=verify-full to encrypt the connection"),
-    "min_protocol_version": (("3.0",), "the connection uses protocol 3.0"),
+    "gssdelegation": (("0",), "set it to 0"),
+    "min_protocol_version": (("3.0",), "set it to 3.0"),
     "oauth_client_id": ((), "use a password or a client certificate"),
     "oauth_client_secret": ((), "use a password or a client certificate"),
     "oauth_issuer": ((), "use a password or a client certificate"),
     "oauth_scope": ((), "use a password or a client certificate"),
-    "require_auth": ((), "the server chooses the authentication method; use sslmode=verify-full to authenticate it"),
-    "requirepeer": ((), "the server's user is not checked; restrict who can write to the socket folder"),
     "scram_client_key": ((), "use a password"),
     "scram_server_key": ((), "use a password"),
-    "sslcertmode": (("disable", "allow"), "a client certificate is sent only if the server requests one"),
-    "sslsni": (("1",), "the host name is sent in the TLS handshake"),
+    "sslcertmode": (("disable", "allow"), "set it to allow"),
 }
-"""Security parameters that asyncpg lacks: the values that demand nothing, and advice for the others."""
+"""Parameters that asyncpg lacks, and that nothing replaces: the values that demand nothing, and the fix for others."""
 _SQLALCHEMY_OPTIONS: Final = ("async_fallback", "prepared_statement_cache_size", "statement_cache_size")
 
 _SCHEME: Final = re.compile(r"([a-z][a-z0-9]*)(\+\w+)?://", re.IGNORECASE)
@@ -249,15 +253,52 @@ def checked(parameters: Mapping[str, str]) -> dict[str, str]:
     for key in _INTEGERS:
         if key in result and not re.fullmatch(r"\s*[+-]?[0-9]{1,9}\s*", result[key]):
             raise DsnError(f"{_with_variable(key)} must be a whole number")
+    _refuse_unsupported(result)
+    if proof := server_proof(result):
+        if result.get("sslmode") == "disable":
+            raise DsnError(f"{proof} needs TLS, so that Rota can verify the server; remove it, or sslmode=disable")
+        result["sslmode"] = "verify-full"
     system_roots = result.get("sslrootcert") == "system"
     mode = result.setdefault("sslmode", "verify-full" if system_roots else "prefer")
     if system_roots and mode != "verify-full":
         raise DsnError("sslrootcert=system needs sslmode=verify-full")
     if result.get("sslnegotiation") == "direct" and mode in ("disable", "allow", "prefer"):
         raise DsnError("sslnegotiation=direct needs sslmode=require, verify-ca or verify-full")
+    if result.get("sslsni") == "0" and mode == "verify-full":
+        raise DsnError(f"with {_with_variable('sslsni')} set to 0, Rota cannot verify the server's name; set it to 1")
     if result.get("replication", "off").lower() not in ("0", "false", "no", "off"):
         raise DsnError("a replication connection cannot run Rota's statements; remove the parameter replication")
     return result
+
+
+def _refuse_unsupported(parameters: Mapping[str, str]) -> None:
+    for key, (harmless, fix) in _UNSUPPORTED.items():
+        if key in parameters and parameters[key] not in harmless:
+            raise DsnError(f"Rota's driver does not support {_with_variable(key)}; {fix}")
+    # libpq, too, applies it only to sockets.
+    if "requirepeer" in parameters and any(host.is_socket for host in hosts_of(parameters)):
+        raise DsnError(
+            f"Rota's driver does not support {_with_variable('requirepeer')}; "
+            "remove it, and use a socket folder that only the server's user can write to"
+        )
+
+
+def server_proof(parameters: Mapping[str, str]) -> str | None:
+    """Returns the parameter, as messages name it, because of which the server's certificate must be verified."""
+    for key, harmless in _SERVER_PROOFS.items():
+        if key in parameters and parameters[key] not in harmless:
+            return _with_variable(key)
+    return None
+
+
+def merged(given: Mapping[str, str], defaults: Mapping[str, str]) -> dict[str, str]:
+    """Returns the parameters of a connection string with their defaults.
+
+    A CA file in the string is meant to be used, so the default `sslmode` is then one that checks it.
+    """
+    has_ca_file = given.get("sslrootcert", "system") != "system"
+    implied = {"sslmode": "verify-ca"} if has_ca_file else {}
+    return {**implied, **defaults, **given}
 
 
 def hosts_of(parameters: Mapping[str, str]) -> list[Host]:
@@ -293,15 +334,6 @@ def hosts_of(parameters: Mapping[str, str]) -> list[Host]:
         else:
             hosts += [Host(default, number, default) for default in DEFAULT_HOSTS]
     return hosts
-
-
-def unsupported(parameters: Mapping[str, str]) -> dict[str, str]:
-    """Returns the security parameters that asyncpg cannot enforce, each with advice."""
-    return {
-        key: advice
-        for key, (harmless, advice) in _UNSUPPORTED.items()
-        if key in parameters and parameters[key] not in harmless
-    }
 
 
 def server_settings(parameters: Mapping[str, str], *, own: Mapping[str, str]) -> dict[str, str]:

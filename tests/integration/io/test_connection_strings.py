@@ -149,7 +149,8 @@ async def test_what_psql_accepts_connects_in_the_same_way(tls, home):
     keywords = f"port={tls.port} user=app dbname=postgres password='{escaped}'"
     for dsn in (
         tls.url(),
-        tls.url("sslmode=require&channel_binding=require"),
+        tls.url(f"sslmode=require&channel_binding=require&sslrootcert={tls.folder}/ca.pem"),
+        tls.url("sslmode=require&sslsni=0"),
         tls.url("sslmode=disable&connect_timeout=60&gssencmode=disable&client_encoding=LATIN1"),
         tls.url("sslmode=require&sslcompression=0&sslsni=1&ssl_max_protocol_version=TLSv1.2&replication=off"),
         tls.url("keepalives=1&keepalives_idle=30&keepalives_interval=5&keepalives_count=3&tcp_user_timeout=60000"),
@@ -307,11 +308,21 @@ async def test_a_file_that_disappears_after_the_start_is_a_reason_to_retry(tls, 
         await query_value(dsn)
 
 
-def test_commands_fall_back_to_database_url_and_warn_once_about_what_is_not_enforced(tls, home):
-    environ = {"DATABASE_URL": tls.url("sslmode=require&channel_binding=require"), "PGREQUIREAUTH": "scram-sha-256"}
+async def test_channel_binding_accepts_a_server_that_the_system_trusts(tls, no_tls, monkeypatch):
+    query = "sslmode=require&channel_binding=require"
+    with pytest.raises(DatabaseError, match=r"not trusted.*lacks channel_binding"):
+        await query_value(tls.url(query))
+    with pytest.raises(DatabaseError, match=r"does not offer TLS.*lacks require_auth"):
+        await query_value(no_tls.url("require_auth=scram-sha-256"))
+    monkeypatch.setenv("SSL_CERT_FILE", str(tls.folder / "ca.pem"))
+    assert await query_value(tls.url(query)) is True
+
+
+def test_commands_fall_back_to_database_url(tls, home):
+    url = tls.url(f"sslmode=require&channel_binding=require&sslrootcert={tls.folder}/ca.pem")
+    environ = {"DATABASE_URL": url, "PGREQUIREAUTH": "scram-sha-256"}
     done = run([*ROTA, "migrate", "up", "--schema", "by_url"], folder=home, environ=environ)
     assert done.status == 0, done.err
-    assert (done.err.count("channel_binding"), done.err.count("require_auth")) == (1, 1)
     assert "hunter2" not in done.out + done.err
     assert asyncio.run(query_value(tls.url(), "SELECT count(*) FROM by_url.jobs")) == 0
 

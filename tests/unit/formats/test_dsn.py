@@ -113,10 +113,88 @@ def test_an_invalid_connection_string_is_explained_without_its_password(text, re
         assert "hun" not in shown and "ter2" not in shown
 
 
-def test_security_parameters_are_unsupported_only_when_they_set_a_requirement():
-    assert not dsn.unsupported({"channel_binding": "prefer", "gssencmode": "disable", "sslsni": "1"})
-    demands = {"channel_binding": "require", "gssencmode": "require", "require_auth": "md5", "requirepeer": "pg"}
-    assert dsn.unsupported(demands).keys() == demands.keys()
+OBEYED = [
+    "application_name",
+    "connect_timeout",
+    "dbname",
+    "fallback_application_name",
+    "gsslib",
+    "host",
+    "hostaddr",
+    "keepalives",
+    "keepalives_count",
+    "keepalives_idle",
+    "keepalives_interval",
+    "krbsrvname",
+    "load_balance_hosts",
+    "options",
+    "passfile",
+    "password",
+    "password_function",
+    "port",
+    "service",
+    "ssl_max_protocol_version",
+    "ssl_min_protocol_version",
+    "sslcert",
+    "sslcrl",
+    "sslcrldir",
+    "sslkey",
+    "sslkeylogfile",
+    "sslmode",
+    "sslnegotiation",
+    "sslpassword",
+    "sslrootcert",
+    "sslsni",
+    "target_session_attrs",
+    "tcp_user_timeout",
+    "user",
+]
+WITHOUT_EFFECT = ["client_encoding", "max_protocol_version", "sslcompression"]
+VERIFYING = {"channel_binding": "require", "gssencmode": "require", "require_auth": "scram-sha-256"}
+REFUSED = {
+    **dict.fromkeys(["oauth_client_id", "oauth_client_secret", "oauth_issuer", "oauth_scope"], "hunter2"),
+    **dict.fromkeys(["scram_client_key", "scram_server_key", "requirepeer"], "hunter2"),
+    "gssdelegation": "1",
+    "min_protocol_version": "3.2",
+    "replication": "database",
+    "sslcertmode": "require",
+}
+
+
+def test_each_parameter_is_obeyed_or_refused():
+    assert sorted([*OBEYED, *WITHOUT_EFFECT, *VERIFYING, *REFUSED]) == sorted(dsn.VARIABLES)
+    for key, value in REFUSED.items():
+        with pytest.raises(DsnError, match=key) as caught:
+            dsn.checked({key: value})
+        assert "hunter2" not in str(caught.value)
+
+
+@pytest.mark.parametrize(("key", "value"), VERIFYING.items())
+def test_a_parameter_that_protects_the_password_verifies_the_server(key, value):
+    for mode in {}, {"sslmode": "allow"}, {"sslmode": "require"}, {"sslmode": "verify-ca"}:
+        assert dsn.checked({key: value, **mode})["sslmode"] == "verify-full"
+    with pytest.raises(DsnError, match=f"{key}.*needs TLS"):
+        dsn.checked({key: value, "sslmode": "disable"})
+    with pytest.raises(DsnError, match="sslsni"):
+        dsn.checked({key: value, "sslsni": "0"})
+
+
+def test_values_that_demand_nothing_are_accepted():
+    given = {"channel_binding": "prefer", "gssencmode": "disable", "sslsni": "0", "host": "db", "requirepeer": "pg"}
+    assert dsn.checked(given) == {**given, "sslmode": "prefer"}
+
+
+@pytest.mark.parametrize(
+    ("given", "defaults", "mode"),
+    [
+        ({"sslrootcert": "ca.pem"}, {}, "verify-ca"),
+        ({"sslrootcert": "system"}, {}, "verify-full"),
+        ({"sslrootcert": "ca.pem"}, {"sslmode": "disable"}, "disable"),
+        ({}, {"sslrootcert": "ca.pem"}, "prefer"),
+    ],
+)
+def test_a_ca_file_in_the_string_is_used(given, defaults, mode):
+    assert dsn.checked(dsn.merged(given, defaults))["sslmode"] == mode
 
 
 def test_a_service_is_read_from_its_section_only():

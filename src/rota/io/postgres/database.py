@@ -264,7 +264,7 @@ def _permanent_connect_error(error: Exception, target: Target) -> RotaError | No
             return DatabaseError(
                 f"The certificate of the database at {target.shown} is not trusted: "
                 f"{error.verify_message.rstrip('.')}{missing_roots_hint(error)}. "
-                f"Check the host name and sslrootcert in {target.source}."
+                f"Check the host name and sslrootcert in {target.source}.{_verification_hint(target)}"
             )
         case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError):
             return DatabaseError(
@@ -275,6 +275,7 @@ def _permanent_connect_error(error: Exception, target: Target) -> RotaError | No
             return DatabaseError(
                 f"The database at {target.shown} does not offer TLS, which sslmode requires. "
                 f"Turn on ssl on the server, or change sslmode in {target.source} or PGSSLMODE."
+                + _verification_hint(target)
             )
         case PermissionError():
             return DatabaseError(
@@ -288,6 +289,14 @@ def _permanent_connect_error(error: Exception, target: Target) -> RotaError | No
             return SettingsError(f"Invalid database address in {target.source}: {reason}.")
         case _:
             return None
+
+
+def _verification_hint(target: Target) -> str:
+    """Returns a sentence that says why the certificate is verified, if `sslmode` is not the reason."""
+    proof = dsns.server_proof(resolve(target.dsn))
+    if proof is None:
+        return ""
+    return f" Rota's driver lacks {proof}, so it implies sslmode=verify-full. Remove it to connect without that check."
 
 
 def to_rota_error(error: Exception, target: Target) -> Exception:  # noqa: PLR0912 - one case for each error

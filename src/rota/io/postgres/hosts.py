@@ -135,6 +135,8 @@ async def _connect(host: Host, parameters: Mapping[str, str], **options: Any) ->
             set_tcp_options(conn, parameters)
         return conn
 
+    if host.is_socket and options["password"] and (proof := dsn.server_proof(parameters)):
+        raise dsn.DsnError(f"{proof} cannot protect a password on a Unix socket; remove it, or use TCP")
     first, *second = (False,) if host.is_socket else _TLS_ATTEMPTS.get(parameters["sslmode"], (True,))
     try:
         return await attempt(first)

@@ -55,8 +55,6 @@ def defaults_for(given: Mapping[str, str]) -> dict[str, str]:
 def resolve(text: str, *, pooled: bool = False) -> dict[str, str]:
     """Returns all parameters of a connection string, validated, with `user` and `dbname` always among them.
 
-    Logs a warning, once per process, for each security parameter that cannot be enforced.
-
     Args:
         text: The connection string.
         pooled: Whether it names a transaction pooler, which would reject the session settings in PGOPTIONS.
@@ -68,15 +66,13 @@ def resolve(text: str, *, pooled: bool = False) -> dict[str, str]:
     defaults = defaults_for(given)
     if pooled:
         defaults.pop("options", None)
-    parameters = dsn.checked(defaults | given)
+    parameters = dsn.checked(dsn.merged(given, defaults))
     if "user" not in parameters:
         try:
             parameters["user"] = getpass.getuser()
         except KeyError, OSError:
             raise DsnError("it names no user, and the user of this process has no name; set PGUSER") from None
     parameters.setdefault("dbname", parameters["user"])
-    for key, advice in dsn.unsupported(parameters).items():
-        _warn_once(key, f"asyncpg does not support it: {advice}")
     return parameters
 
 
@@ -99,7 +95,7 @@ def password_for(host: Host, parameters: Mapping[str, str]) -> str:
     return ""
 
 
-def _named_context(host_name: str) -> ssl.SSLContext:
+def _named_context(host_name: str | None) -> ssl.SSLContext:
     """Returns a context that sends and verifies the name in `host`, also when the connection goes to `hostaddr`."""
 
     # Not defined at import: gevent may replace ssl.SSLContext later, and the original's setters then recurse forever.
@@ -116,7 +112,7 @@ def tls_context(host: Host, parameters: Mapping[str, str]) -> ssl.SSLContext:
     Raises:
         SettingsError: A certificate or key file cannot be used. The message names the parameter and the file.
     """
-    context = _named_context(host.name)
+    context = _named_context(None if parameters.get("sslsni") == "0" else host.name)
     context.check_hostname = parameters["sslmode"] == "verify-full"
     context.minimum_version = ssl.TLSVersion[parameters.get("ssl_min_protocol_version", "TLSv1.2").replace(".", "_")]
     if "ssl_max_protocol_version" in parameters:
@@ -136,6 +132,8 @@ def tls_context(host: Host, parameters: Mapping[str, str]) -> ssl.SSLContext:
 def _load_roots(context: ssl.SSLContext, parameters: Mapping[str, str]) -> None:
     mode = parameters["sslmode"]
     roots = parameters.get("sslrootcert") or _default_file("root.crt")
+    if roots is None and dsn.server_proof(parameters):
+        roots = "system"
     if roots is None and mode.startswith("verify"):
         raise SettingsError(
             f"sslmode={mode} needs a CA file, and ~/.postgresql/root.crt is missing or inaccessible. "
