@@ -3,7 +3,7 @@
 import pytest
 
 from rota.model.ids import JobId
-from rota.queue.job import ClaimedJob, ClaimRequest, NewJob, Outcome, Release, State
+from rota.queue.job import ClaimedJob, ClaimRequest, Conditions, NewJob, Outcome, Release, State
 from rota.queue.limits import Limits, Rate, last_turn
 from tests.conformance.queues import HOLDER, LEASE_S, MAX_TRIES, OTHER, Queue
 
@@ -121,6 +121,12 @@ async def test_new_tenant_does_not_wait_for_anothers_backlog(queue: Queue) -> No
     await queue.add(tenant="z")
     (job,) = await claim_turns(queue, limits, free=1, after=last)
     assert job.tenant == "z"
+
+
+async def test_tenants_take_turns_across_queues(queue: Queue) -> None:
+    many = [NewJob("work", tenant="a", conditions=Conditions(queue=f"queue{number}")) for number in range(20)]
+    await queue.enqueue_many([*many, *[NewJob("work", tenant="b")] * 3])
+    assert tenants(await claim_turns(queue, Limits(fair=True), free=6)) == list("aaabbb")
 
 
 async def test_round_robin_continues_after_the_last_tenant(queue: Queue) -> None:

@@ -5,7 +5,7 @@ validation, and the one piece of state that a worker keeps: the tenant that was 
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final, Self
 
@@ -180,3 +180,8 @@ def last_turn(tenants: Iterable[str | None], *, after: str | None) -> str | None
         return (2 if tenant <= (after or "") else 0, tenant)
 
     return max((tenant for tenant, count in counts.items() if count == most), key=position)
+
+
+def begins_round(tenants: Collection[str | None], *, after: str | None) -> bool:
+    """Returns whether a claim of at least one job has gone past the last name. The arguments are as in `last_turn`."""
+    return min(tenant or "" for tenant in tenants) <= (after or "") or len(set(tenants)) < len(tenants)

@@ -51,13 +51,14 @@ $$;
 -- Takes the next due jobs of one kind that has limits; claim_turns.sql calls it and describes the parameters. The claim
 -- cursors are sorted by tenant. Those of the tenant '' are positions in open_jobs_next, the others in open_jobs_turn.
 -- If by_turns is null, there are no cursors, and it takes only the jobs in cursor_ids, for claim_chosen.sql.
+-- `preferred` maps tenants to the text of an array of ids: the jobs that each gets first when it has a turn.
 -- plpgsql, because each statement of such a function sees what was committed before it began: the claims of a kind with
 -- limits come one after the other by an advisory lock of the transaction, and the second counts what the first took.
-CREATE FUNCTION :"schema".claim_within_limits(kind text, free integer, lease_s double precision, kind_tries integer,
+CREATE FUNCTION :"schema".claim_limited_jobs(kind text, free integer, lease_s double precision, kind_tries integer,
     lowest integer, fleet_limit integer, tenant_limit integer, by_turns boolean, turn_after text, rate_jobs integer,
     rate_s double precision, holder text, at timestamptz, cursor_tenants text[], cursor_priorities integer[],
-    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[]) RETURNS SETOF :"schema".open_jobs
-    LANGUAGE plpgsql AS $$
+    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], preferred jsonb)
+    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
     counts     boolean := fleet_limit IS NOT NULL OR tenant_limit IS NOT NULL;
@@ -79,6 +80,7 @@ DECLARE
     each       bigint := 0;         -- jobs taken of each of `tenants` so far
     visit      record;
     locked     uuid[];
+    oldest     uuid[];
     ids        uuid[] := '{}';      -- locked, and not yet leased
     started    bigint;
     leased     bigint := 0;         -- fewer than were locked if check_claim refuses them
@@ -146,14 +148,24 @@ BEGIN
                    OR job.of_tenant + coalesce((by_tenant ->> job.tenant)::bigint, 0) <= tenant_limit
                 ORDER BY job.number LIMIT room);
         ELSIF tenants = '{""}' THEN
-            locked := :"schema".lock_in_order(
-                kind, least(share, room), by_turns, paused, awaited, lowest, clock,
-                cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests);
+            IF preferred ? '' THEN
+                locked := ARRAY(SELECT :"schema".lock_preferred(
+                    (preferred ->> '')::uuid[], least(share, room), clock, queues, guests));
+            END IF;
+            IF coalesce(cardinality(locked), 0) < least(share, room) THEN
+                oldest := :"schema".lock_in_order(
+                    kind, least(share, room), by_turns, paused, awaited, lowest, clock,
+                    cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests);
+                IF locked IS NOT NULL THEN
+                    oldest := ARRAY(SELECT id FROM unnest(oldest) AS id WHERE id <> ALL (locked));
+                END IF;
+                locked := (locked || oldest)[:least(share, room)];
+            END IF;
             more := more || CASE WHEN cardinality(locked) = share THEN tenants END;
         ELSIF tenants <> '{}' THEN
-            visit := :"schema".lock_of_tenants(
+            visit := :"schema".lock_for_tenants(
                 kind, room, tenants, share, tenant_limit - each, by_tenant, paused, lowest, clock,
-                cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests);
+                cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests, preferred);
             locked := visit.ids;
             more := more || visit.more;
         END IF;

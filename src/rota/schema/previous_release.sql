@@ -53,6 +53,91 @@ GRANT EXECUTE ON FUNCTION :"schema".is_still_running TO PUBLIC;
 CREATE FUNCTION :"schema".put_signal(of_job uuid, of_name text, value text, notes text, clock timestamptz)
     RETURNS boolean LANGUAGE sql AS $$ SELECT :"schema".put_signal(of_job, of_name, value, notes, clock, clock) $$;
 
+-- Its claim_chosen.sql and the next function call this.
+CREATE FUNCTION :"schema".claim_within_limits(kind text, free integer, lease_s double precision, kind_tries integer,
+    lowest integer, fleet_limit integer, tenant_limit integer, by_turns boolean, turn_after text, rate_jobs integer,
+    rate_s double precision, holder text, at timestamptz, cursor_tenants text[], cursor_priorities integer[],
+    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[]) RETURNS SETOF :"schema".open_jobs
+    LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM :"schema".claim_limited_jobs(
+        kind, free, lease_s, kind_tries, lowest, fleet_limit, tenant_limit, by_turns, turn_after, rate_jobs, rate_s,
+        holder, at, cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests, NULL);
+END
+$$;
+
+-- Its claims call this. While queues take turns, its workers remember the last tenant only for each queue.
+CREATE FUNCTION :"schema".claim_turns_within_limits(kind text, free integer, lease_s double precision, kind_tries integer,
+    lowest integer, fleet_limit integer, tenant_limit integer, by_turns boolean, turn_after text, rate_jobs integer,
+    rate_s double precision, holder text, at timestamptz, cursor_tenants text[], cursor_priorities integer[],
+    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], turns jsonb)
+    RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql AS $$
+#variable_conflict use_variable
+DECLARE
+    sample CONSTANT integer := 100;  -- the jobs that are read to see whether a queue has only one tenant
+    priority integer := cursor_priorities[1];
+    clock    timestamptz := coalesce(at, now());
+    step     jsonb;                  -- the turns that are claimed together
+    first    record;                 -- their first jobs
+    leased   integer;
+BEGIN
+    IF turns IS NOT NULL AND priority >= lowest THEN
+        -- The lock of claim_within_limits. While this claim waits for it, others may take the first jobs.
+        IF coalesce(fleet_limit, tenant_limit, rate_jobs) IS NOT NULL THEN
+            PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' claims ' || kind, 0));
+        END IF;
+        -- A job of a higher priority comes before any turn.
+        IF priority < 2147483647 AND :"schema".lock_in_order(
+            kind, 1, false, :"schema".paused_tenants(clock), NULL, priority + 1, clock, NULL, NULL, NULL, NULL, queues, guests
+        ) IS NOT NULL THEN
+            turns := '[]';
+        END IF;
+        FOR step IN SELECT turns WHERE NOT by_turns
+                    UNION ALL
+                    SELECT jsonb_build_array(turn) FROM jsonb_array_elements(turns) AS turn WHERE by_turns
+        LOOP
+            SELECT array_agg(job.id) AS ids, min(job.run_after) AS run_after,
+                   by_turns AND (count(*) = sample OR min(coalesce(job.tenant, '')) <> max(job.tenant)) AS has_tenants
+            INTO first
+            FROM :"schema".jobs_in_turn(kind, priority, step, CASE WHEN by_turns THEN sample ELSE free END,
+                                        clock, queues, guests) AS job;
+            CONTINUE WHEN first.ids IS NULL;
+            IF first.has_tenants THEN
+                -- The tenants take turns within this queue. As a guest, the kind has only the jobs that name it.
+                RETURN QUERY SELECT * FROM :"schema".claim_within_limits(
+                    kind, free, lease_s, kind_tries, priority, fleet_limit, tenant_limit, true, step -> 0 ->> 'last_tenant',
+                    rate_jobs, rate_s, holder, at, '{""}', ARRAY[priority], ARRAY[first.run_after], NULL,
+                    ARRAY(SELECT name FROM jsonb_extract_path_text(step, '0', 'queue') AS name
+                          WHERE queues IS NULL OR name = ANY (queues)),
+                    CASE WHEN step -> 0 -> 'is_default' = 'true' THEN guests ELSE ARRAY[kind] END);
+            ELSE
+                RETURN QUERY SELECT * FROM :"schema".claim_within_limits(
+                    kind, free, lease_s, kind_tries, priority, fleet_limit, tenant_limit, NULL, NULL,
+                    rate_jobs, rate_s, holder, at, NULL, NULL, NULL, first.ids, queues, guests);
+            END IF;
+            GET DIAGNOSTICS leased = ROW_COUNT;
+            free := free - leased;
+            -- Without turns of tenants, a job that was left shows that a limit is full.
+            IF free = 0 OR (NOT by_turns AND leased < cardinality(first.ids)) THEN
+                RETURN;
+            END IF;
+        END LOOP;
+    END IF;
+    RETURN QUERY SELECT * FROM :"schema".claim_within_limits(
+        kind, free, lease_s, kind_tries, lowest, fleet_limit, tenant_limit, by_turns, turn_after, rate_jobs, rate_s,
+        holder, at, cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests);
+END
+$$;
+
+-- Its claim_within_limits calls this.
+CREATE FUNCTION :"schema".lock_of_tenants(of_kind text, most bigint, tenants text[], share bigint, allowed bigint,
+    running jsonb, paused text[], lowest integer, clock timestamptz, cursor_tenants text[], cursor_priorities integer[],
+    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], OUT ids uuid[], OUT more text[])
+    RETURNS record LANGUAGE sql AS $$
+    SELECT * FROM :"schema".lock_for_tenants(of_kind, most, tenants, share, allowed, running, paused, lowest, clock,
+                                             cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests, NULL)
+$$;
+
 -- Its set_schedule calls this.
 CREATE FUNCTION :"schema".store_schedule(given :"schema".schedules, payload jsonb, at timestamptz)
     RETURNS :"schema".schedules LANGUAGE sql AS $$ SELECT * FROM :"schema".put_schedule(given, payload, at, false) $$;

@@ -30,23 +30,39 @@ BEGIN
 END
 $$;
 
--- Like claim_within_limits, but the queues in `turns` come first. They apply at the priority of the only claim cursor.
-CREATE FUNCTION :"schema".claim_turns_within_limits(kind text, free integer, lease_s double precision, kind_tries integer,
+-- Locks the first `most` of these jobs that can still be claimed.
+CREATE FUNCTION :"schema".lock_preferred(ids uuid[], most bigint, clock timestamptz, queues text[], guests text[])
+    RETURNS SETOF uuid LANGUAGE plpgsql ROWS 10 SET enable_seqscan = off AS $$
+BEGIN
+    RETURN QUERY
+    SELECT job.id FROM unnest(ids) AS preferred(id) CROSS JOIN LATERAL (
+        SELECT o.id FROM :"schema".open_jobs AS o
+        WHERE o.id = preferred.id AND o.state || o.place = 'queuedworker' AND o.run_after <= clock
+          AND :may_claim(queues, guests, clock)
+        FOR UPDATE SKIP LOCKED
+    ) AS job
+    LIMIT most;
+END
+$$;
+
+-- Like claim_limited_jobs, but the queues in `turns` come first. They apply at the priority of the only claim cursor.
+-- Where tenants take turns, these queues decide only which of its jobs a tenant gets, and never whose turn it is.
+CREATE FUNCTION :"schema".claim_limited_turns(kind text, free integer, lease_s double precision, kind_tries integer,
     lowest integer, fleet_limit integer, tenant_limit integer, by_turns boolean, turn_after text, rate_jobs integer,
     rate_s double precision, holder text, at timestamptz, cursor_tenants text[], cursor_priorities integer[],
     cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], turns jsonb)
     RETURNS SETOF :"schema".open_jobs LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
-    sample CONSTANT integer := 100;  -- the jobs that are read to see whether a queue has only one tenant
-    priority integer := cursor_priorities[1];
-    clock    timestamptz := coalesce(at, now());
-    step     jsonb;                  -- the turns that are claimed together
-    first    record;                 -- their first jobs
-    leased   integer;
+    sample CONSTANT integer := 100;  -- the further jobs that are read to find those of other tenants
+    priority  integer := cursor_priorities[1];
+    clock     timestamptz := coalesce(at, now());
+    chosen    uuid[];
+    preferred jsonb;
+    leased    integer;
 BEGIN
     IF turns IS NOT NULL AND priority >= lowest THEN
-        -- The lock of claim_within_limits. While this claim waits for it, others may take the first jobs.
+        -- The lock of claim_limited_jobs. While this claim waits for it, others may take the first jobs.
         IF coalesce(fleet_limit, tenant_limit, rate_jobs) IS NOT NULL THEN
             PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' claims ' || kind, 0));
         END IF;
@@ -56,39 +72,32 @@ BEGIN
         ) IS NOT NULL THEN
             turns := '[]';
         END IF;
-        FOR step IN SELECT turns WHERE NOT by_turns
-                    UNION ALL
-                    SELECT jsonb_build_array(turn) FROM jsonb_array_elements(turns) AS turn WHERE by_turns
-        LOOP
-            SELECT array_agg(job.id) AS ids, min(job.run_after) AS run_after,
-                   by_turns AND (count(*) = sample OR min(coalesce(job.tenant, '')) <> max(job.tenant)) AS has_tenants
-            INTO first
-            FROM :"schema".jobs_in_turn(kind, priority, step, CASE WHEN by_turns THEN sample ELSE free END,
-                                        clock, queues, guests) AS job;
-            CONTINUE WHEN first.ids IS NULL;
-            IF first.has_tenants THEN
-                -- The tenants take turns within this queue. As a guest, the kind has only the jobs that name it.
-                RETURN QUERY SELECT * FROM :"schema".claim_within_limits(
-                    kind, free, lease_s, kind_tries, priority, fleet_limit, tenant_limit, true, step -> 0 ->> 'last_tenant',
-                    rate_jobs, rate_s, holder, at, '{""}', ARRAY[priority], ARRAY[first.run_after], NULL,
-                    ARRAY(SELECT name FROM jsonb_extract_path_text(step, '0', 'queue') AS name
-                          WHERE queues IS NULL OR name = ANY (queues)),
-                    CASE WHEN step -> 0 -> 'is_default' = 'true' THEN guests ELSE ARRAY[kind] END);
-            ELSE
-                RETURN QUERY SELECT * FROM :"schema".claim_within_limits(
-                    kind, free, lease_s, kind_tries, priority, fleet_limit, tenant_limit, NULL, NULL,
-                    rate_jobs, rate_s, holder, at, NULL, NULL, NULL, first.ids, queues, guests);
-            END IF;
-            GET DIAGNOSTICS leased = ROW_COUNT;
-            free := free - leased;
-            -- Without turns of tenants, a job that was left shows that a limit is full.
-            IF free = 0 OR (NOT by_turns AND leased < cardinality(first.ids)) THEN
-                RETURN;
-            END IF;
-        END LOOP;
+        IF by_turns THEN
+            SELECT jsonb_object_agg(own.tenant, own.ids) INTO preferred
+            FROM (SELECT coalesce(job.tenant, '') AS tenant, array_agg(job.id ORDER BY job.ordinality)::text AS ids
+                  FROM :"schema".jobs_in_turn(kind, priority, turns, free + sample, clock, queues, guests)
+                      WITH ORDINALITY AS job
+                  GROUP BY 1) AS own;
+        ELSE
+            SELECT array_agg(job.id) INTO chosen
+            FROM :"schema".jobs_in_turn(kind, priority, turns, free, clock, queues, guests) AS job;
+        END IF;
     END IF;
-    RETURN QUERY SELECT * FROM :"schema".claim_within_limits(
+    IF chosen IS NOT NULL THEN
+        RETURN QUERY SELECT * FROM :"schema".claim_limited_jobs(
+            kind, free, lease_s, kind_tries, priority, fleet_limit, tenant_limit, NULL, NULL, rate_jobs, rate_s,
+            holder, at, NULL, NULL, NULL, chosen, queues, guests, NULL);
+        GET DIAGNOSTICS leased = ROW_COUNT;
+        free := free - leased;
+        -- A job that was left shows that a limit is full.
+        IF free = 0 OR leased < cardinality(chosen) THEN
+            RETURN;
+        END IF;
+    END IF;
+    RETURN QUERY SELECT * FROM :"schema".claim_limited_jobs(
         kind, free, lease_s, kind_tries, lowest, fleet_limit, tenant_limit, by_turns, turn_after, rate_jobs, rate_s,
-        holder, at, cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests);
+        holder, at, cursor_tenants, cursor_priorities, cursor_times, cursor_ids, queues, guests, preferred);
 END
 $$;
+GRANT EXECUTE ON FUNCTION :"schema".claim_limited_turns, :"schema".claim_limited_jobs, :"schema".lock_for_tenants,
+    :"schema".lock_preferred TO PUBLIC;

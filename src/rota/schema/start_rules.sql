@@ -301,11 +301,11 @@ END
 $$;
 
 -- Locks up to `share` due jobs of each tenant and `most` in all. A tenant gets at most `allowed` less its `running` jobs.
--- `more` has the tenants that gave a whole share.
-CREATE FUNCTION :"schema".lock_of_tenants(of_kind text, most bigint, tenants text[], share bigint, allowed bigint,
+-- `more` has the tenants that gave a whole share. `preferred` is as in claim_limited_jobs.
+CREATE FUNCTION :"schema".lock_for_tenants(of_kind text, most bigint, tenants text[], share bigint, allowed bigint,
     running jsonb, paused text[], lowest integer, clock timestamptz, cursor_tenants text[], cursor_priorities integer[],
-    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], OUT ids uuid[], OUT more text[])
-    RETURNS record LANGUAGE plpgsql AS $$
+    cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], preferred jsonb,
+    OUT ids uuid[], OUT more text[]) RETURNS record LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
     paused_queues text[] := :"schema".paused_queues(clock);
@@ -314,22 +314,31 @@ BEGIN
     FROM (SELECT t.tenant, job.id, job.number
           FROM (SELECT t.tenant, greatest(least(share, allowed - coalesce((running ->> t.tenant)::bigint, 0)), 0) AS quota,
                        array_position(cursor_tenants, t.tenant) AS first,
-                       width_bucket(t.tenant COLLATE "C", cursor_tenants) AS last
+                       width_bucket(t.tenant COLLATE "C", cursor_tenants) AS last,
+                       (preferred ->> t.tenant)::uuid[] AS first_ids
                 FROM unnest(tenants) AS t(tenant) WHERE t.tenant <> ALL (paused) OFFSET 0) AS t
           CROSS JOIN LATERAL (
               SELECT due.id, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS number
-              FROM :"schema".due_priorities(of_kind, lowest, clock, cursor_priorities, t.first, t.last, true, t.tenant)
-                  AS level
-              CROSS JOIN LATERAL (
-                  SELECT o.id FROM :"schema".open_jobs AS o
-                  WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
-                    AND o.tenant COLLATE "C" = t.tenant
-                    AND o.run_after <= clock AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
-                    AND (o.run_after, o.id) > (coalesce(cursor_times[level.mark], '-infinity'),
-                                               coalesce(cursor_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
-                  ORDER BY o.run_after, o.id
-                  LIMIT t.quota
-                  FOR UPDATE SKIP LOCKED
+              FROM (
+                  SELECT id FROM :"schema".lock_preferred(t.first_ids, t.quota, clock, queues, guests) AS id
+                  WHERE t.first_ids IS NOT NULL
+                  UNION ALL
+                  SELECT oldest.id
+                  FROM :"schema".due_priorities(of_kind, lowest, clock, cursor_priorities, t.first, t.last, true, t.tenant)
+                      AS level
+                  CROSS JOIN LATERAL (
+                      SELECT o.id FROM :"schema".open_jobs AS o
+                      WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority
+                        AND o.tenant COLLATE "C" = t.tenant
+                        AND o.run_after <= clock AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
+                        AND (o.run_after, o.id) > (
+                            coalesce(cursor_times[level.mark], '-infinity'),
+                            coalesce(cursor_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
+                        AND (o.id = ANY (t.first_ids)) IS NOT TRUE
+                      ORDER BY o.run_after, o.id
+                      LIMIT t.quota
+                      FOR UPDATE SKIP LOCKED
+                  ) AS oldest
               ) AS due
               LIMIT t.quota
           ) AS job

@@ -3,6 +3,7 @@
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from itertools import count
+from math import ceil
 
 import pytest
 from msgspec import structs
@@ -184,14 +185,44 @@ async def test_the_jobs_that_are_marked_as_prefetched_come_last(jobs):
     assert {row["id"] for row in rows} == {job.id for job in claimed[1:]}
 
 
-async def test_tenants_take_turns_in_each_queue(jobs):
+async def test_the_queues_of_each_tenant_take_turns(jobs):
     worker = Worker(jobs)
     for tenant in "xyz":
-        await worker.add(["one", "two"] * 3, tenant=tenant)
+        await worker.add(["one"] * 4 + ["two"] * 4, tenant=tenant)
     claim = Claim([structs.replace(FAIR, free=1)])
     claimed = [job for batch in await worker.drain(claim) for job in batch]
     assert queues_of(claimed[:12]) == ["one", "two"] * 6
-    assert "".join(job.tenant for job in claimed[:12]) == "xxyyzz" * 2
+    assert "".join(job.tenant for job in claimed) == "xyz" * 8
+
+
+@pytest.mark.parametrize("places", [None, SLOTS], ids=["alone", "shared"])
+@pytest.mark.parametrize(("free", "queue", "other"), [(1, "zzz", "z"), (SLOTS, None, "z"), (2, "customer19", None)])
+async def test_a_tenant_with_many_queues_gets_no_more_turns(jobs, places, free, queue, other):
+    worker = Worker(jobs)
+    await worker.add(customers(20) * 2, tenant="many")
+    await worker.add([queue] * 3, tenant=other)
+    claim = Claim([structs.replace(FAIR, free=free)], places)
+    batches = await worker.drain(claim)
+    assert Counter(job.tenant for batch in batches[: ceil(6 / free)] for job in batch)[other] == 3
+    assert len({job.id for batch in batches for job in batch}) == 43
+
+
+@pytest.mark.parametrize("tenant", ["x", "y", None])
+async def test_where_tenants_take_turns_no_queue_waits_for_a_backlog(jobs, tenant):
+    worker = Worker(jobs)
+    await worker.add(["bulk"] * 1100, tenant="x")
+    await worker.add(["urgent"], tenant=tenant)
+    claim = Claim([structs.replace(FAIR, free=1)])
+    assert "urgent" in queues_of([job for _ in range(2) for job in await worker.claim(claim)])
+
+
+async def test_the_queues_of_a_tenant_at_its_limit_do_not_hold_up_the_turns_of_others(jobs):
+    worker = Worker(jobs)
+    await worker.add(customers(6) * 2, tenant="full")
+    claim = Claim([structs.replace(PLAIN, free=1, limits=Limits(tenant=1))])
+    assert len(await worker.drain(claim)) == 1
+    await worker.add(["export"] * 30 + ["urgent"])
+    assert "urgent" in queues_of([job for _ in range(15) for job in await worker.claim(claim)])
 
 
 @pytest.mark.parametrize("limits", [Limits(fleet=3), Limits(tenant=3)], ids=["fleet", "tenant"])

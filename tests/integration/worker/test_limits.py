@@ -127,8 +127,8 @@ async def test_the_claim_function_uses_its_indexes(migrated_dsn: str) -> None:
         await conn.execute("ALTER TABLE rota.open_jobs SET (autovacuum_enabled = false)")
         await conn.execute("SET rota.program = 9999")
         claim = (
-            "SELECT count(*) FROM rota.claim_within_limits('work', 5, 300, 3, NULL, {fleet}, {tenant}, {turns}, 'b', "
-            "NULL, NULL, 'h', NULL, '{{}}', '{{}}', '{{}}', '{{}}', NULL, NULL)"
+            "SELECT count(*) FROM rota.claim_limited_jobs('work', 5, 300, 3, NULL, {fleet}, {tenant}, {turns}, 'b', "
+            "NULL, NULL, 'h', NULL, '{{}}', '{{}}', '{{}}', '{{}}', NULL, NULL, NULL)"
         )
         for options in ((9, "NULL", False), (9, 5, True), ("NULL", "NULL", True)):
             sql = claim.format(fleet=options[0], tenant=options[1], turns=options[2])

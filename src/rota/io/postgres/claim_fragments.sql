@@ -164,7 +164,7 @@
                  ($cursors::jsonb -> asked.kind -> 0)::integer AS first,
                  ($cursors::jsonb -> asked.kind -> 1)::integer AS last
           FROM asked WHERE asked.kind = ANY ($limited_kinds::text[]) ORDER BY n OFFSET 0) AS k
-    CROSS JOIN LATERAL :"schema".claim_turns_within_limits(
+    CROSS JOIN LATERAL :"schema".claim_limited_turns(
         k.kind, k.free, :of_kind($lease_s::double precision[], k.number), :of_kind($max_tries::integer[], k.number),
         k.lowest, ($fleet_limits::integer[])[k.n], ($tenant_limits::integer[])[k.n], ($round_robin::boolean[])[k.n],
         ($last_tenants::text[])[k.n], ($rate_counts::integer[])[k.n], ($rate_windows_s::double precision[])[k.n],

@@ -48,7 +48,6 @@ class QueueCursor(Struct, frozen=True, gc=False):
 
     Attributes:
         is_default: Whether it is the kind's default queue, which includes the jobs that name none.
-        last_tenant: Where tenants take turns, the one that was served last in this queue.
         number: Its place among the turns of the claim, which kinds may share.
     """
 
@@ -57,7 +56,6 @@ class QueueCursor(Struct, frozen=True, gc=False):
     run_after: datetime | None = None
     job_id: JobId | None = None
     age_s: float = 0.0
-    last_tenant: str | None = None
     number: int = 0
 
 
@@ -76,7 +74,7 @@ class ClaimCursor(Struct, frozen=True, gc=False):
 
     Where tenants take turns, a cursor applies to the jobs of its `tenant`. "" stands for the jobs without one.
     With `turns`, it must be the only cursor of its kind. At this level, the claim then takes the jobs of these queues
-    first, one queue after another.
+    first, one queue after another. Where tenants take turns, that order applies to the jobs of each tenant.
     """
 
     kind: str

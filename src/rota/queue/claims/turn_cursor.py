@@ -11,6 +11,7 @@ from typing import Final
 
 from rota.queue.claims.claim_cursor import ClaimCursor, FullScans, cursor_at
 from rota.queue.job import ClaimedJob, ClaimRequest
+from rota.queue.limits import begins_round
 
 KEPT_MAX: Final = 1024
 """The most cursors for one kind. Beyond that, the least recently reached are dropped."""
@@ -44,9 +45,8 @@ class TurnCursors:
         if full_scan:
             self.full_scans.record(sent_at=sent_at, took_s=took_s)
         reached: dict[tuple[str, int], ClaimedJob | float] = {(job.tenant or "", job.priority): job for job in jobs}
-        tenants = {tenant for tenant, _ in reached}
-        went_around = len(tenants) < len(jobs) or min(tenants) <= (request.after or "")
-        if went_around and "" not in tenants:
+        tenants = [job.tenant for job in jobs]
+        if begins_round(tenants, after=request.after) and all(tenants):
             reached |= {("", job.priority): sent_at for job in jobs}
         for level, position in reached.items():
             self._levels.pop(level, None)

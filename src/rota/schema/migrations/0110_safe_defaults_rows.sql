@@ -1,2 +1,2 @@
 -- Indexes and fills the columns of the previous migration.
--- routines: 0ba8db84eb
+-- routines: a7cd841527

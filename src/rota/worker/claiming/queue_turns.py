@@ -5,6 +5,9 @@ looks up where its queues begin: `LOOKUP_QUEUES` at a time, in the order of thei
 gets a list of the queues after the one that was served last. The claim takes jobs from the first of these, goes on to
 the next if they run out, and fills the remaining slots oldest first. So neither statement grows with the number of
 queues.
+
+Where tenants take turns, their rotation comes first, and the list decides only which of its jobs a tenant gets. A queue
+may then have to wait for its tenant, so the list has the queues that have waited longest for a job.
 """
 
 from bisect import bisect_right
@@ -21,7 +24,7 @@ from msgspec import structs
 from rota.queue.claims.claim_cursor import ClaimCursor, FullScans, QueueCursor, QueueHead
 from rota.queue.declarations.queues import WEBHOOK_QUEUE
 from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
-from rota.queue.limits import last_turn
+from rota.queue.limits import begins_round
 
 LOOKUP_S: Final = 0.05
 """The shortest time between two lookups. Slow ones follow the schedule of full scans."""
@@ -43,10 +46,13 @@ class _Heads:
     """Where the due jobs of one kind begin, at its highest priority.
 
     Attributes:
-        by_queue: The queues that had a due job at their last lookup, and have not run out since.
+        by_queue: The queues that had a due job at their last lookup, and have not run out since. Where tenants take
+            turns, the one that was served last is at the end.
         names: Those queues in the order of their turns, and some that have run out.
         start: No job of any queue was due earlier, when the lookups last went through all names.
         next_start: The same for the names that they have passed since.
+        found: The queues in which they have found a due job since.
+        first_rounds: How many rounds of the tenants have begun without a job from the first of `by_queue`.
     """
 
     priority: int
@@ -54,13 +60,32 @@ class _Heads:
     names: list[str] = field(default_factory=list)
     start: datetime = _EARLIEST
     next_start: datetime | None = None
+    found: set[str] = field(default_factory=set)
+    first_rounds: int = 0
 
     def add(self, head: QueueCursor, run_after: datetime) -> None:
-        """Records the start of a queue, and keeps the turns of its tenants."""
-        self.by_queue[head.queue] = structs.replace(
-            self.by_queue.get(head.queue, head), run_after=run_after, job_id=None
-        )
+        """Records the start of a queue."""
+        self.by_queue[head.queue] = structs.replace(head, run_after=run_after)
+        self.found.add(head.queue)
         self.next_start = min(run_after, self.next_start or run_after)
+
+    def end_lookups(self) -> None:
+        """Records that the lookups have gone through all names, and forgets the queues without a due job."""
+        self.by_queue = {queue: head for queue, head in self.by_queue.items() if queue in self.found}
+        self.start, self.next_start, self.found = self.next_start or self.start, None, set()
+
+    def served(self, queues: Iterable[str], *, began_round: bool) -> None:
+        """Moves the queues from which tenants have taken jobs to the end."""
+        first = next(iter(self.by_queue), None)
+        to_move = dict.fromkeys(queues)
+        self.first_rounds += began_round
+        if first is not None and (first in to_move or self.first_rounds > 1):
+            # If a whole round has taken no job from it, it is empty, or its tenants are at their limit.
+            to_move[first] = None
+            self.first_rounds = 0
+        for queue in to_move:
+            if queue in self.by_queue:
+                self.by_queue[queue] = self.by_queue.pop(queue)
 
 
 class QueueTurns:
@@ -121,9 +146,9 @@ class QueueTurns:
             if row.run_after is not None and (last_name is None or row.queue <= last_name or is_default):
                 heads.add(QueueCursor(row.queue, is_default), row.run_after)
         for heads in self._heads.values():
-            heads.names = self._in_turn(heads.by_queue, after="")
             if last_name is None:
-                heads.start, heads.next_start = heads.next_start or heads.start, None
+                heads.end_lookups()
+            heads.names = self._in_turn(heads.by_queue, after="")
         self.lookup_after = last_name or ""
 
     def _heads_at(self, kind: str, priority: int) -> _Heads:
@@ -161,13 +186,18 @@ class QueueTurns:
         """Returns a cursor with turns for each kind that needs them. The arguments are the fields of `Claim`."""
         if not self._heads:
             return {}
-        if in_order and (self._ranks or self.is_mixed(requests)):
-            return self._common_cursors(requests, places=places, now=now)
         cursors = {}
+        if in_order and (self._ranks or self.is_mixed(requests)):
+            common = [one for one in requests if not one.limits.by_turns]
+            cursors = self._common_cursors(common, places=places, now=now)
+            requests = [one for one in requests if one.limits.by_turns]
         for request in requests:
             if self._has_several_queues(request.kind):
-                heads = self._heads[request.kind]
-                queues = self._next_queues(heads, after=self._last.get(request.kind, ""), most=_turns(request, places))
+                heads, most = self._heads[request.kind], _turns(request, places)
+                if request.limits.by_turns and not self._ranks:
+                    queues = list(islice(heads.by_queue, most))
+                else:
+                    queues = self._next_queues(heads, after=self._last.get(request.kind, ""), most=most)
                 cursors[request.kind] = _cursor(request.kind, heads, queues)
         return cursors
 
@@ -242,14 +272,18 @@ class QueueTurns:
 
     def _advance(self, request: ClaimRequest, cursor: ClaimCursor, jobs: Sequence[ClaimedJob]) -> str:
         """Forgets the queues that the claim has emptied, and returns the last one that had its turn."""
+        heads = self._heads.get(request.kind) or _Heads(cursor.priority)
+        if request.limits.by_turns:
+            queues = [self._queue_of(job) for job in jobs]
+            self._turns_since_lookup += len(set(queues))
+            heads.served(queues, began_round=begins_round([job.tenant for job in jobs], after=request.after))
+            return queues[-1]
         if jobs[-1].priority > cursor.priority:
             return self._last.get(request.kind, "")
-        heads = self._heads.get(request.kind) or _Heads(cursor.priority)
         for turn in cursor.turns:
             self._turns_since_lookup += 1
             if jobs[-1].priority == cursor.priority and _is_in(jobs[-1], turn):
-                own = [job for job in jobs if _is_in(job, turn)]
-                heads.by_queue[turn.queue] = _moved(turn, request, own)
+                heads.by_queue[turn.queue] = QueueCursor(turn.queue, turn.is_default, jobs[-1].run_after, jobs[-1].id)
                 return turn.queue
             heads.by_queue.pop(turn.queue, None)
         return cursor.turns[-1].queue
@@ -271,13 +305,6 @@ def in_claim_order(jobs: Iterable[ClaimedJob], cursors: Mapping[str, ClaimCursor
 
 def _is_in(job: ClaimedJob, turn: QueueCursor) -> bool:
     return turn.is_default if job._queue is None else job._queue == turn.queue
-
-
-def _moved(turn: QueueCursor, request: ClaimRequest, jobs: Sequence[ClaimedJob]) -> QueueCursor:
-    """Returns the cursor of a queue after these of its jobs. Where tenants take turns, older ones may still wait."""
-    if request.limits.by_turns:
-        return structs.replace(turn, last_tenant=last_turn([job.tenant for job in jobs], after=turn.last_tenant))
-    return QueueCursor(turn.queue, turn.is_default, jobs[-1].run_after, jobs[-1].id)
 
 
 def _has_run_out(request: ClaimRequest, cursor: ClaimCursor | None, got: int, reply: SharedClaim) -> bool:

@@ -170,7 +170,7 @@ def test_a_cursor_has_the_start_of_each_queue_and_of_the_whole_kind():
         QueueCursor("n", False, day(4), number=2),
     )
     assert cursors(turns) == {"a": ClaimCursor("a", 5, day(2), turns=expected)}
-    turns.looked_up(heads("m", priority=5, run_after=day(9)), sent_at=1, took_s=0)
+    turns.looked_up(heads("mn", priority=5, run_after=day(9)), sent_at=1, took_s=0)
     assert cursors(turns)["a"].run_after == day(9)
 
 
@@ -235,7 +235,7 @@ def test_the_queues_before_that_of_the_last_job_have_run_out(jobs, expected):
 def test_a_claim_that_empties_all_its_queues_is_followed_by_one_for_the_next_names():
     turns = after_lookups(heads("mnopqrstuvwx"))
     claim(turns, [job("a", queue="unlisted")])
-    turns.looked_up(heads("q"), sent_at=1, took_s=0)
+    turns.looked_up(heads("qrstuvwx"), sent_at=1, took_s=0)
     assert listed(turns) == list("rstuv")
 
 
@@ -275,15 +275,29 @@ def test_a_claim_may_end_after_its_kinds_cursors_were_dropped():
     assert listed(turns) == ["n", "m"]
 
 
-def test_a_queue_keeps_its_start_and_the_turns_of_its_tenants():
-    turns = QueueTurns(DEFAULT_QUEUES, ["m", "n"], ordered=True)
-    turns.looked_up(heads("mn"), sent_at=0, took_s=0)
+def test_where_tenants_take_turns_a_queue_keeps_its_start_and_its_place_until_it_is_served():
+    turns = after_lookups(heads("mno"))
+    fair = request("a", 2, limits=Limits(fair=True)).behind("w")
+    claim(turns, [job("a", queue="n", tenant="x")], asked=fair)
+    turns.looked_up(heads("lmno", run_after=day(2)), sent_at=1, took_s=0)
+    assert listed(turns, fair) == list("monl")
+    assert cursors(turns, fair)["a"].turns[2] == QueueCursor("n", False, day(2), number=2)
+
+
+def test_a_queue_loses_its_place_if_a_whole_round_of_tenants_takes_no_job_from_it():
+    turns = after_lookups(heads("mno"))
     fair = request("a", 2, limits=Limits(fair=True))
-    claim(turns, [job("a", queue="m", tenant="x")], asked=fair)
-    claim(turns, [job("a", queue="m", tenant=tenant) for tenant in "yw"], asked=fair)
-    assert cursors(turns)["a"].turns[0] == QueueCursor("m", False, day(1), last_tenant="w")
-    turns.looked_up(heads("mn", run_after=day(2)), sent_at=1, took_s=0)
-    assert cursors(turns)["a"].turns[0] == QueueCursor("m", False, day(2), last_tenant="w")
+    for after, tenant in ["yx", "xy", "yx"]:
+        assert listed(turns, fair)[0] == "m"
+        claim(turns, [job("a", queue="n", tenant=tenant)], asked=fair.behind(after))
+    assert listed(turns, fair)[0] == "o"
+
+
+def test_a_queue_is_forgotten_once_the_lookups_find_no_job_in_it():
+    turns = after_lookups(heads("mno"), heads("m", has_more=True))
+    assert listed(turns) == list("mno")
+    turns.looked_up(heads("o"), sent_at=1, took_s=0)
+    assert listed(turns) == list("mo")
 
 
 @pytest.mark.parametrize("by_refill", [False, True])

@@ -257,7 +257,13 @@ class Claimer:
             reply.jobs[:] = in_claim_order(reply.jobs, with_turns)
         if unfinished := self._queue_turns.claimed(requests, with_turns, reply):
             self.on_due(unfinished)
+        for request in requests:
+            if request.limits.by_turns and request.kind in with_turns:
+                self._record_tenants(request, [job for job in reply.jobs if job.kind == request.kind])
         return with_turns
+
+    def _record_tenants(self, request: ClaimRequest, jobs: Iterable[ClaimedJob]) -> None:
+        self._last_tenant[request.kind] = last_turn((job.tenant for job in jobs), after=request.after)
 
     def _continue_turns(
         self, requests: Sequence[ClaimRequest], marks: list[ClaimCursor], *, now: float
@@ -285,7 +291,7 @@ class Claimer:
                 without_tenants.append(request)
                 continue
             taken = [job for job in jobs if job.kind == request.kind]
-            self._last_tenant[request.kind] = last_turn((job.tenant for job in taken), after=request.after)
+            self._record_tenants(request, taken)
             full_scan = all(mark.kind != request.kind for mark in marks)
             self._tenant_cursors[request.kind].claimed(
                 request, taken, full_scan=full_scan, sent_at=sent_at, took_s=took_s

@@ -8,7 +8,7 @@
 -- Index: open_jobs_pkey, and those with which claim_turns.sql counts.
 SELECT :claimed_columns
 FROM (SELECT $kind::text AS kind, :state_program) AS k
-CROSS JOIN LATERAL :"schema".claim_within_limits(
+CROSS JOIN LATERAL :"schema".claim_limited_jobs(
     k.kind, $free, $lease_s, $max_tries, NULL, $fleet_limit, $tenant_limit, NULL, NULL, $rate_count, $rate_window_s,
-    $holder, $now, NULL, NULL, NULL, $ids, $queues, coalesce($guests::text[], '{}')
+    $holder, $now, NULL, NULL, NULL, $ids, $queues, coalesce($guests::text[], '{}'), NULL
 ) AS j

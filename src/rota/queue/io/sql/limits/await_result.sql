@@ -1,6 +1,6 @@
 -- Records that a running job waits for the result of another, and checks that a wait without a timeout can end. The record
 -- is needed for such a wait of a job with a serial key, or if the other job shares its tenant_limit by inheritance. If all
--- running jobs of the tenant wait like that, claim_within_limits starts one of the awaited jobs beyond the limit.
+-- running jobs of the tenant wait like that, claim_limited_jobs starts one of the awaited jobs beyond the limit.
 -- Parameters: $1 the running job uuid, $2 the awaited job uuid, $3 whether the wait has a timeout.
 -- Rows: one: cycle text (why the wait could never end; null: it can).
 -- Locks: the running job, if its wait is recorded; the advisory lock of key_cycle.
