@@ -41,7 +41,7 @@ from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings import Settings
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import KindOptions
-from rota.worker.io.execution.current import CURRENT, current_attempt, start_connection_wait
+from rota.worker.io.execution.current import CURRENT, current_attempt, start_connection_wait, tenant_or_inherited
 from rota.worker.io.hooks.registry import Hooks
 lazy from rota.app.compute_clients import ComputeClients
 lazy from rota.app.worker_setup import new_worker
@@ -208,6 +208,7 @@ class App(Declarations):
         self, service: str, args: Args = (), *, stdin: Stdin | None = None, **options: Unpack[Options]
     ) -> AbstractAsyncContextManager[Run]:
         """Runs a declared command on an exec server, outside any job. The arguments are those of `Context.exec`."""
+        options["tenant"] = tenant_or_inherited(options.get("tenant"))
         return self._exec_servers.exec(call_of(service, args, stdin, _attempt=current_attempt(), **options))
 
     async def run(
@@ -217,6 +218,7 @@ class App(Declarations):
 
         The arguments are those of `Context.run`. For example: `(await app.run("ocr", input=page)).output`.
         """
+        options["tenant"] = tenant_or_inherited(options.get("tenant"))
         call = call_of(service, args, input, _attempt=current_attempt(), **options)
         return await run_buffered(self._exec_servers, call)
 
@@ -275,11 +277,12 @@ class App(Declarations):
         Args:
             job_type: The type of the session, as for `Context.session`.
             target: Whose runners may take the session, as for `Context.session`.
-            tenant: The organisation that the session is for.
+            tenant: The organisation that the session is for. It defaults to the tenant of the running job.
             execution_id: The workflow execution that the session belongs to. An execution can have one open session at
                 a time. By default the session gets a new execution.
             **options: The options of `Context.session`.
         """
+        tenant = tenant_or_inherited(tenant)
         return self._sessions.session(
             session_request(job_type, target, tenant, execution_id=execution_id or str(uuid4()), **options)
         )
@@ -303,7 +306,7 @@ class App(Declarations):
             template: The name of the project template, as for `Context.workspace`.
             template_version: The version that the template must have.
             target: Whose runners may take the workspace, as for `Context.session`.
-            tenant: The organisation that the workspace is for.
+            tenant: The organisation that the workspace is for. It defaults to the tenant of the running job.
             execution_id: The workflow execution that the workspace belongs to. By default it gets a new execution.
             keep_journal: Keeps the journal after the block, so that a later block with the same `project` and
                 `execution_id` starts with the same files, also in another process.
@@ -313,7 +316,7 @@ class App(Declarations):
         request = session_request(
             WORKSPACE_JOB_TYPE,
             target,
-            tenant,
+            tenant_or_inherited(tenant),
             execution_id=execution_id or str(uuid4()),
             iteration=uuid4().hex,
             **options,

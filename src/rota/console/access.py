@@ -26,7 +26,8 @@ _RANKS: Final = {role: rank for rank, role in enumerate(Role)}
 class User:
     """An authenticated user of the console or the admin API.
 
-    A user of a tenant sees that tenant's jobs and the jobs without a tenant, and changes only the tenant's own.
+    A user of a tenant sees that tenant's jobs and the jobs without a tenant, and changes only the tenant's own. Of
+    the jobs without a tenant, only the runs of schedules in the code show their errors.
 
     Attributes:
         name: Identifies the user on pages and in the audit log.

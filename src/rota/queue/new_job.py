@@ -46,7 +46,7 @@ class _NoTenant(StrEnum):
 
 
 NO_TENANT: Final[str] = _NoTenant.NO_TENANT
-"""As the `tenant` of an enqueue, keeps the new job from inheriting the tenant of the running job."""
+"""As the `tenant` of a call, such as an enqueue, keeps it from inheriting the tenant of the running job."""
 
 
 class RepeatableOptions(TypedDict, total=False):

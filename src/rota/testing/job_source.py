@@ -72,6 +72,7 @@ class MemoryJobSource:
             if job.state in wanted.possible_states
             and (not wanted.kinds or job.kind in wanted.kinds)
             and wanted.tenant in (None, job.tenant or "")
+            and (wanted.caller_tenant is None or job.tenant in (None, wanted.caller_tenant))
             and (wanted.ids is None or job.id in wanted.ids)
             and (not wanted.queues or not self._store.fleet.queues_of(job).isdisjoint(wanted.queues))
             and _is_in_time(job, wanted)

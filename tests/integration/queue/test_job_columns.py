@@ -77,7 +77,7 @@ async def test_the_stored_options_reach_every_claim_and_list(store):
     ]
     await store.steps.write([Spawn(claimed[0].lease, "child", 0, JOB)])
     listed = await store.page(JobFilter(tenant="acme"), limit=100)
-    searched = await Statements(store.database, "rota.queue.monitor.io.sql").fetch("listed.sql", [first.id])
+    searched = await Statements(store.database, "rota.queue.monitor.io.sql").fetch("listed.sql", [first.id], None)
     assert (len(claimed), len(listed), len(searched)) == (4, COPY_JOBS_MIN + 6, 1)
     assert {job.timeout_s for job in claimed} == {JOB.timeout_s}
     for job in (*listed, *map(job_from_row, searched)):

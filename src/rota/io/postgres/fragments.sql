@@ -58,9 +58,25 @@
 
 -- The columns of a JobRow that are small and that every reader of the job j may see.
 :listed_columns =
+    :columns_without_error, j.last_error
+
+:columns_without_error =
     j.id, j.kind, j.state, j.place, j.tries, :clamped(j.run_after) AS run_after, :clamped(j.created_at) AS created_at,
-    j.started_at, j.finished_at, j.heartbeat_at, j.lease_until, j.lease_epoch, j.leased_by, j.last_error,
+    j.started_at, j.finished_at, j.heartbeat_at, j.lease_until, j.lease_epoch, j.leased_by,
     j.cancel_asked_at, j.compensation_asked_at, j.batch_id, j.key_stage, :each_public(j.{name})
+
+-- Whether the job is a run of a schedule in the code. A run that is retried by hand has that key as its order key.
+:is_pass_run(job) =
+    ('pass:' || {job}.kind IN ({job}.dedupe_key, {job}.order_key)) IS TRUE
+
+-- Whether a user of this tenant (null: of the deployment) may read the errors of a job that they see. A job without a
+-- tenant may work for any tenant, unless a schedule in the code has enqueued it.
+:shows_errors(job, tenant) =
+    ({tenant} IS NULL OR {job}.tenant IS NOT NULL OR :is_pass_run({job}))
+
+-- An error of that job, as that user gets it.
+:shown_error(job, tenant, error) =
+    CASE WHEN {error} IS NULL OR :shows_errors({job}, {tenant}) THEN {error} ELSE 'Hidden, because the job has no tenant' END
 
 -- A time that Python can represent and SQL can subtract, even if it was set to 'infinity' by hand. It must not be null.
 :clamped(time) =

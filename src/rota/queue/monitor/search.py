@@ -181,6 +181,7 @@ class SearchFilter:
         ids: Any of these ids.
         arguments: For those of `kinds` that do not have the fields of `payload` at the top level, where they are.
         any_of_paths: The payload has any of these fields, with any value.
+        caller_tenant: Unless `tenant` is given, this tenant or none.
 
     Raises:
         SettingsError: There are too many payload or metadata fields.
@@ -207,6 +208,7 @@ class SearchFilter:
     ids: frozenset[JobId] | None = None
     arguments: tuple[ArgumentPaths, ...] = ()
     any_of_paths: tuple[Path, ...] = ()
+    caller_tenant: str | None = None
 
     def __post_init__(self) -> None:
         for what, matches in (("payload", self.payload), ("metadata", self.metadata)):

@@ -3,6 +3,7 @@
 import builtins
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import cache, wraps
 from typing import Any, Concatenate, Final, Protocol, Unpack, cast
 from uuid import UUID
@@ -22,6 +23,7 @@ from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.new_job import job_id_of
 from rota.queue.payloads.codec import check_text, cut_text
 from rota.tasks.io.foreign_tasks import foreign_task, may_have_foreign_tasks
+from rota.worker.io.execution.current import tenant_or_inherited
 
 LIMIT_MAX: Final = 10_000
 """The largest page, as for `rota jobs list`."""
@@ -54,7 +56,7 @@ class Jobs:
 
     Each method takes the conditions `task`, `state`, `tenant`, `queue`, `metadata`, `payload`, `ids`, `older_s`,
     `newer_s` and `since_s`. It raises `SettingsError` if one of them is None or empty, except that `ids=[]` matches no
-    job. Like `App.status` and `App.cancel`, the methods are not limited to the tenant of a running job.
+    job. In a tenant's job, the jobs of other tenants match only if `tenant` or `ids` names them.
 
     With `conn`, your own connection as for `App.enqueue`, a method runs in its transaction and sees that transaction's
     jobs. See docs/guide/managing-jobs.md.
@@ -195,6 +197,8 @@ async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFil
         SettingsError: A condition on the payload cannot be checked in the jobs of a Django or Celery task.
     """
     wanted = conditions.wanted
+    if wanted.tenant is None and wanted.ids is None:
+        wanted = replace(wanted, caller_tenant=tenant_or_inherited())
     if conditions.ages:
         wanted = wanted.with_ages(await source.clock(), **conditions.ages)
     for obstacle in obstacles(conditions.foreign_tasks, wanted):

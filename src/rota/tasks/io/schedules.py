@@ -28,7 +28,7 @@ from rota.queue.schedules import (
     define,
     describe,
 )
-from rota.worker.io.execution.current import CURRENT
+from rota.worker.io.execution.current import tenant_or_inherited
 from rota.worker.io.hooks.registry import Hooks
 lazy from rota.worker.handlers.handler import Handler
 lazy from rota.worker.io.hooks.enqueueing import enqueueing
@@ -241,7 +241,7 @@ def _template(app: _App, target: object, payload: Any, tenant: str | None, optio
 
 def _tenant_of(given: str | None) -> str | None:
     if given is None:
-        return None if (running := CURRENT.get()) is None else running.job.tenant
+        return tenant_or_inherited()
     check_tenant(given)
     return str.__str__(given)
 

@@ -14,6 +14,7 @@ from rota.io.postgres.database import Connection, Database, statement
 from rota.io.postgres.statements import Statements
 from rota.queue.client.io.backend import Backend
 from rota.queue.monitor.overview import EVERYTHING, Viewer
+from rota.queue.new_job import NO_TENANT
 from rota.queue.recorded_calls import Emit, Reply, Request
 from rota.settings import Settings
 from rota.webhooks import arguments, signing
@@ -29,6 +30,7 @@ from rota.webhooks.records import (
     Page,
     Target,
 )
+from rota.worker.io.execution.current import tenant_or_inherited
 lazy from rota.queue.client.io import adapters
 lazy from rota.queue.monitor.webhook_health import COUNT_MAX
 lazy from rota.webhooks.addresses import AddressRule
@@ -112,11 +114,12 @@ class Webhooks:
         Args:
             type: The event's type, such as `order.paid`.
             data: JSON values, a dataclass, a pydantic model or similar, of at most 512 KiB.
-            tenant: The tenant that the event belongs to. The targets of other tenants do not receive it.
+            tenant: The tenant that the event belongs to. The targets of other tenants do not receive it. A tenant's job
+                must give it. With `rota.NO_TENANT`, only the targets without a tenant receive the event.
             conn: Your own connection, as for `app.enqueue`. The event is sent only if its transaction commits.
         """
-        event = arguments.event(type, data, tenant)
-        home = self._of_tenant(tenant) if conn is None else self
+        event = _event(type, data, tenant)
+        home = self._of_tenant(tenant or None) if conn is None else self
         if (replays := home._replays()) is None:
             return _emitted(await home._emit(event, conn))
         request = Emit(*event, partial(home._emit, event))
@@ -161,7 +164,8 @@ class Webhooks:
         Args:
             url: Where events are posted.
             event_types: The types that it subscribes to: `order.paid`, `order.*`, or `*` for all but Rota's alerts.
-            tenant: The tenant whose events it receives. By default it receives the events of **all** tenants.
+            tenant: The tenant whose events it receives. It defaults to that of the running job. Without one, or with
+                `rota.NO_TENANT`, it receives the events of **all** tenants.
             secret: `whsec_` followed by 24 to 64 bytes in base64. By default one is generated.
             description: A note for people, of at most 500 characters.
             owners: Up to 20 names or addresses, which are passed on when the target is turned off.
@@ -170,11 +174,12 @@ class Webhooks:
             rate_per_second: The most requests a second, across all workers. 0 is no limit.
         """
         secret = signing.secret_of(_key(secret))
-        home = self._of_tenant(arguments.tenant(tenant))
+        tenant = arguments.tenant(tenant_or_inherited(tenant))
+        home = self._of_tenant(tenant)
         values = (
             self._url(url),
             arguments.event_types(event_types),
-            arguments.tenant(tenant),
+            tenant,
             secret,
             arguments.text("description", description),
             arguments.owners(owners),
@@ -199,13 +204,17 @@ class Webhooks:
     async def targets(
         self, *, tenant: str | None = None, cursor: str | None = None, limit: int = 100, viewer: Viewer = EVERYTHING
     ) -> Page[Target]:
-        """Returns a page of targets, oldest first. `tenant` selects the targets of one tenant."""
+        """Returns a page of targets, oldest first.
+
+        `tenant` selects the targets of one tenant, and `rota.NO_TENANT` those without one. It defaults to the viewer's
+        tenant, then to that of the running job, and otherwise all targets are listed.
+        """
         after = FIRST_ID if cursor is None else arguments.uuid("cursor", cursor)
-        tenant, limit = arguments.tenant(tenant), arguments.limit(limit)
+        tenant, limit = tenant if tenant is NO_TENANT else arguments.tenant(tenant), arguments.limit(limit)
         if tenant is not None and viewer.tenant not in (None, tenant):
             return Page([], None)
-        tenant = viewer.tenant or tenant
-        rows = await self._of_tenant(tenant)._fetch("list_targets.sql", tenant, after, limit + 1)
+        tenant = tenant_or_inherited(viewer.tenant or tenant)
+        rows = await self._of_tenant(tenant or None)._fetch("list_targets.sql", tenant, after, limit + 1)
         return _page([_target(row) for row in rows], limit, lambda last: str(last.id))
 
     async def update(
@@ -310,7 +319,8 @@ class Webhooks:
             target: Selects the deliveries to this target.
             state: Selects the deliveries in this state.
             event_id: Selects the deliveries of this event. Receivers get it in the header `webhook-id`.
-            event_type: Selects the deliveries of events of this type, in any letter case.
+            event_type: Selects the deliveries of events of this type, in any letter case. In a tenant's job, a type
+                alone selects only the deliveries to that tenant's targets.
             cursor: The `next` of the previous page.
             limit: The size of the page.
             viewer: Whose targets may be read.
@@ -321,12 +331,13 @@ class Webhooks:
         found = None if target is None else await self.get(target, viewer=viewer)
         if event_id is not None or event_type is not None:
             before_event, before_id = arguments.search_position(cursor)
+            tenant = tenant_or_inherited(viewer.tenant) if event_id is None else viewer.tenant
             rows = await self._fetch(
                 "find_deliveries.sql",
                 event_id=event_id,
                 event_type=event_type,
                 target_id=None if found is None else found.id,
-                tenant=viewer.tenant if found is None else found.tenant,
+                tenant=tenant if found is None else found.tenant,
                 states=states,
                 before_event=before_event,
                 before_id=before_id,
@@ -480,8 +491,8 @@ class SyncWebhooks:
     def emit(self, type: str, data: Any = None, *, tenant: str | None = None, conn: Any = None) -> Emitted:
         """Emits an event. `conn` may be a psycopg, SQLAlchemy or Django connection. See `Webhooks.emit`."""
         # The data is encoded in the caller's thread, because encoding a lazy object may query the caller's database.
-        event = arguments.event(type, data, tenant)
-        home = self._webhooks._of_tenant(tenant) if conn is None else self._webhooks
+        event = _event(type, data, tenant)
+        home = self._webhooks._of_tenant(tenant or None) if conn is None else self._webhooks
         if (replays := home._replays()) is None:
             return _emitted(self._emit(home, event, conn))
         request = Emit(*event, partial(home._emit, event), partial(self._emit, home, event))
@@ -494,6 +505,17 @@ class SyncWebhooks:
             return self._backend().wait_for(lambda: home._emit(event, None))
         schema = home._settings().schema
         return _reply(adapters.fetch_on_sync(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
+
+
+def _event(type: str, data: Any, tenant: str | None) -> EventArguments:
+    # Inheriting the tenant could publish an internal event, and having none would miss the tenant's targets.
+    if tenant is None and (running := tenant_or_inherited()) is not None:
+        raise WebhookError(
+            f"A job of the tenant {running!r} emits {type!r} without tenant=. Pass tenant=rota.current().job.tenant to "
+            "send the event to that tenant's targets too, or tenant=rota.NO_TENANT to keep it from them.",
+            field="tenant",
+        )
+    return arguments.event(type, data, tenant)
 
 
 def _reply(rows: Sequence[Any]) -> Reply:

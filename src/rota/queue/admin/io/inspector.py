@@ -49,9 +49,9 @@ LISTED_STEPS_MAX: Final = 1000
 class JobInspector:
     """Reads jobs with the rights of one user.
 
-    A job without a tenant may concern any tenant, as a periodic cleanup does. A tenant's user therefore sees that job
-    and its errors, but not its key, payload, result, progress, log or tracebacks. Like a key, a step's name may name a
-    customer, so the steps of that job are hidden too.
+    A job without a tenant may concern any tenant, as a periodic cleanup does. A tenant's user therefore sees that job,
+    but not its key, payload, result, progress, log or tracebacks, and its errors only if it is a run of a schedule in
+    the code. Like a key, a step's name may name a customer, so the steps of that job are hidden too.
 
     Args:
         database: The database.
@@ -186,6 +186,8 @@ class JobInspector:
     async def tries(self, job: JobRow) -> list[Try]:
         """Returns a job's stored tries, oldest first."""
         tries = await self._store.tries([job.id])
+        if not self._owns(job.tenant) and not await self._sql.fetch("shows_errors.sql", job.id, self._tenant):
+            tries = [replace(attempt, error=None, error_class=None, fingerprint=None) for attempt in tries]
         return tries if self.shows_contents(job) else [replace(attempt, traceback=None) for attempt in tries]
 
     async def log(self, job: JobRow, *, limit: int) -> list[StoredLogEntry]:

@@ -46,6 +46,7 @@ class ErrorGroups:
             offset,
             limit,
             now,
+            self._viewer.tenant,
         )
         return [ErrorGroup(**row) for row in rows]
 

@@ -60,7 +60,7 @@ class JobSearch:
         # One more than the page holds shows whether there is a next page.
         found = await self.ids(wanted, limit=limit + 1, below=below, examined_max=examined_max)
         ids = found.ids[:limit]
-        rows = await self._sql.fetch("listed.sql", ids) if ids else []
+        rows = await self._sql.fetch("listed.sql", ids, self._viewer.tenant) if ids else []
         states = wanted.possible_states
         jobs = [job for job in map(job_from_row, rows) if job.state in states]
         if len(found.ids) > limit:
@@ -141,7 +141,8 @@ class JobSearch:
         """Returns the tenant to search (None: all), and whether to add the jobs that have no tenant."""
         if wanted.tenant is not None:
             return wanted.tenant, wanted.tenant is NO_TENANT
-        return self._viewer.tenant, self._viewer.tenant is not None
+        tenant = self._viewer.tenant or wanted.caller_tenant
+        return tenant, tenant is not None
 
     async def _kinds_without_tenant(self, wanted: SearchFilter) -> list[str] | None:
         """Returns the kinds that have queued jobs without a tenant, or None if they are not needed or not known.
@@ -184,7 +185,14 @@ class JobSearch:
                 tenants = [tenant]
             failed_only = states == [State.FAILED]
             return await self._ids(
-                "candidates_of_error.sql", below, lowest, size, wanted.fingerprint, tenants, failed_only
+                "candidates_of_error.sql",
+                below,
+                lowest,
+                size,
+                wanted.fingerprint,
+                tenants,
+                failed_only,
+                self._viewer.tenant,
             )
         newest = NEWEST_MIN + NEWEST_PER_CANDIDATE * size
         return await self._ids(

@@ -33,6 +33,14 @@ def current() -> Context:
     return context
 
 
+def tenant_or_inherited(given: str | None = None) -> str | None:
+    """Returns the tenant that a call names, which may be `NO_TENANT`, or else that of the running job."""
+    if given is not None:
+        return given
+    context = CURRENT.get()
+    return None if context is None else context.job.tenant
+
+
 def current_attempt() -> Attempt:
     """Describes an exec call through the app, which shares only its slots with the job that makes it."""
     context = CURRENT.get()

@@ -5,7 +5,8 @@
 -- Rows, at most two: the columns of the view jobs, and contents_shown boolean. A value that was not read is ''.
 -- Locks: none.
 -- Index: the primary keys, which the order selects.
-SELECT :listed_columns, j.trace, now() AS now, may.own AND $4 AS contents_shown,
+SELECT :columns_without_error, :shown_error(j, $3::text, j.last_error) AS last_error,
+       j.trace, now() AS now, may.own AND $4 AS contents_shown,
        :each_private(CASE WHEN may.own THEN j.{name} END AS {name}),
        CASE WHEN may.own AND $4 THEN j.progress END AS progress,
        CASE WHEN NOT (may.own AND $4) THEN NULL

@@ -7,7 +7,7 @@
 -- Locks: none.
 -- Index: open_jobs_parent, ended_jobs_parent, steps_pkey, dependencies_pkey, dependencies_dependents, the primary keys.
 WITH child AS MATERIALIZED (
-    SELECT j.id, j.kind, j.state, j.tenant, CASE WHEN j.state <> 'done' THEN j.last_error END AS error
+    SELECT j.id, j.kind, j.state, j.tenant, CASE WHEN j.state <> 'done' THEN :shown_error(j, $3::text, j.last_error) END AS error
     FROM :"schema".jobs AS j WHERE j.parent_id = $1::uuid LIMIT $5::integer
 ), dependent AS MATERIALIZED (
     SELECT d.job_id, d.step FROM :"schema".dependencies AS d WHERE d.awaited_id = $1 AND d.type <> 'spawn' LIMIT $5
@@ -40,9 +40,10 @@ WITH child AS MATERIALIZED (
     FROM child
     UNION ALL
     SELECT link.relation, link.name, link.number, link.position, link.id, coalesce(j.kind, link.kind),
-           coalesce(j.state, link.state), j.kind IS NOT NULL, link.step, coalesce(j.last_error, link.error), j.tenant
+           coalesce(j.state, link.state), j.kind IS NOT NULL, link.step, coalesce(j.error, link.error), j.tenant
     FROM link LEFT JOIN LATERAL (
-        SELECT j.kind, j.state, j.tenant, j.last_error FROM (:job_by_id(jobs, link.id)) AS j
+        SELECT j.kind, j.state, j.tenant, :shown_error(j, $3, coalesce(j.last_error, link.error)) AS error
+        FROM (:job_by_id(jobs, link.id)) AS j
     ) AS j ON true
 ), ranked AS MATERIALIZED (
     SELECT m.*, row_number() OVER (

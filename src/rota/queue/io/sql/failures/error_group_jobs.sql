@@ -1,7 +1,7 @@
 -- Returns the newest jobs that had a try in an error group, each with its last such try. Only the first one that has a
 -- traceback carries it.
 -- Parameters: $1 fingerprint text, $2 tenants text[] ('' stands for no tenant; null: all), $3 limit integer,
---   $4 the only tenant whose traceback may be returned text (null: any job's).
+--   $4 the reader's tenant text (null: none), who gets only its own tracebacks.
 -- Rows, newest first: id, tenant, state, failed_tries, error, failed_at, traceback.
 -- Locks: none.
 -- Index: job_errors_group, or job_errors_tenant for each tenant; then the primary keys of the jobs and of tries.
@@ -26,4 +26,5 @@ LEFT JOIN LATERAL (
     SELECT * FROM :"schema".tries AS try WHERE try.job_id = newest.job_id AND try.epoch = newest.epoch LIMIT 1
 ) AS t ON true
 CROSS JOIN LATERAL (SELECT CASE WHEN $4::text IS NULL OR j.tenant = $4 THEN t.traceback END AS traceback) AS shown
+WHERE :shows_errors(j, $4)
 ORDER BY j.id DESC

@@ -33,6 +33,7 @@ WITH RECURSIVE newest AS MATERIALIZED (
     ORDER BY finished_at DESC, id DESC
     LIMIT $2
 )
-SELECT e.id, e.kind, e.tenant, e.tries, e.finished_at, left(coalesce(e.last_error, ''), $3) AS error
+SELECT e.id, e.kind, e.tenant, e.tries, e.finished_at,
+       left(coalesce(:shown_error(e, $1, e.last_error), ''), $3) AS error
 FROM last CROSS JOIN LATERAL (:job_by_id(ended_jobs, last.id)) AS e
 ORDER BY e.finished_at DESC, e.id DESC

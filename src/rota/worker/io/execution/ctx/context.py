@@ -570,7 +570,7 @@ class Context(StepCalls):
         return session_request(
             job_type,
             target,
-            tenant or job.tenant,
+            job.tenant if tenant is None else tenant,
             execution_id=str(job.id),
             iteration=iteration,
             moved=lambda: _ignore(host.progressed(None)),
@@ -579,7 +579,9 @@ class Context(StepCalls):
 
     def _call(self, service: str, args: Args, stdin: Stdin | None, options: Options) -> Call:
         host = self._host
-        merged: Options = {"priority": self.job.priority, "tenant": self.job.tenant, **options}
+        merged: Options = {"priority": self.job.priority, **options}
+        if merged.get("tenant") is None:
+            merged["tenant"] = self.job.tenant
         step = None if host.steps is None else host.steps.current
 
         def is_overdue() -> bool:
