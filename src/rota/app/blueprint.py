@@ -87,9 +87,9 @@ class Blueprint(BaseBlueprint):
         self._in_each_app(lambda app: introduce(task, app._registry))
         return task
 
-    def _add_pass(self, kind: str, declared: Declared) -> None:
-        super()._add_pass(kind, declared)
-        self._in_each_app(lambda app: app._add_pass(kind, declared))
+    def _add_pass(self, kind: str, declared: Declared, line_without_zone: str | None) -> None:
+        super()._add_pass(kind, declared, line_without_zone)
+        self._in_each_app(lambda app: app._add_pass(kind, declared, line_without_zone))
 
     def _app_for(self, kind: str) -> Declarations:
         """Returns the app through which a task enqueues at this moment. It never guesses between databases."""

@@ -41,16 +41,18 @@ from rota.queue.payloads.payload_type import PayloadType
 from rota.queue.payloads.plans import forget_unresolved, plan_of
 from rota.queue.retry import Fixed
 from rota.reflection.introspection import program_stacklevel
-from rota.settings import LIMIT_TABLES, Settings
+from rota.settings import LIMIT_TABLES, Settings, django_setting
 from rota.tasks.definition import Definition, module_of
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.handlers.job_options import RETRY_OPTIONS, HandlerOptions, KindOptions, kind_fields, with_defaults
 from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.hooks.registry import HookDecorators
 lazy from rota.io.host import cpu_count
+lazy from rota.queue.declarations.default_zone import check_default_zone
 lazy from rota.queue.pass_run import PassRun
 lazy from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, checked_expiry, cron_schedule
 lazy from rota.queue.periodic import check as check_schedule
+lazy from rota.tasks.io.outer_decorators import check_outermost
 lazy from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
 lazy from rota.worker.claiming.budget import check_roles, default_limit
 lazy from rota.worker.completions.time_limit import default_quiet_s
@@ -80,6 +82,7 @@ class TaskDecorators:
         self._qualified_names = False
         self._definitions: dict[str, Definition] = {}
         self._passes: dict[str, Declared] = {}
+        self._crons_without_zone: dict[str, str] = {}
         DECLARERS[id(self)] = self
 
     @overload
@@ -132,6 +135,7 @@ class TaskDecorators:
         self._functions[kind] = (function, fields)
         self._definitions[kind] = Definition.of(function)
         self._passes.pop(kind, None)
+        self._crons_without_zone.pop(kind, None)
         payload_type = cache(partial(_payload_type, function, kind, _given_type(fields)))
         no_timeout = why_no_timeout(function, isolation=fields["isolation"])
         self._registry.add(function, KindRules(kind, payload_type, fields["max_tries"], at_most_once, no_timeout))
@@ -200,8 +204,10 @@ class TaskDecorators:
     def _job_added(self, kind: str, options: Mapping[str, Any]) -> None:
         """Called for each new kind with its options as they were written. `Blueprint` extends this."""
 
-    def _add_pass(self, kind: str, declared: Declared) -> None:
+    def _add_pass(self, kind: str, declared: Declared, line_without_zone: str | None) -> None:
         self._passes[kind] = declared
+        if line_without_zone is not None:
+            self._crons_without_zone[kind] = line_without_zone
         self.__dict__.pop("_handlers", None)
 
     def every[Function: Callable[..., Any]](
@@ -258,7 +264,7 @@ class TaskDecorators:
         self,
         line: str,
         *,
-        tz: str = "UTC",
+        tz: str | None = None,
         name: str | None = None,
         priority: int = 0,
         expires: Duration | None = None,
@@ -269,7 +275,8 @@ class TaskDecorators:
         Args:
             line: A cron expression: minute, hour, day, month and weekday, such as `0 3 * * *`. With six fields, the
                 first is the second. Nicknames such as `@daily` work too.
-            tz: The time zone of the schedule, such as `Europe/Berlin`.
+            tz: The time zone of the schedule, such as `Europe/Berlin`. The default is UTC. If Django's `TIME_ZONE`
+                would give other times, a worker refuses to start without it.
             name: The name of the schedule and of its task. The default is the function's name.
             priority: The priority of its jobs.
             expires: A run that has not started this long after its due time ends as `expired`.
@@ -281,7 +288,11 @@ class TaskDecorators:
         for option, value in options.items():
             if option in ("timezone", "time_zone", "tzinfo"):
                 raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(value)!r}.")
-        return self._pass(cron_schedule(line, tz), name, options, priority=priority, expires=expires)
+        schedule = cron_schedule(line, "UTC" if tz is None else tz)
+        line_without_zone = schedule.line if tz is None else None
+        return self._pass(
+            schedule, name, options, priority=priority, expires=expires, line_without_zone=line_without_zone
+        )
 
     def _pass[Function: Callable[..., Any]](
         self,
@@ -292,6 +303,7 @@ class TaskDecorators:
         priority: int,
         expires: Duration | None,
         first_after_s: float | None = None,
+        line_without_zone: str | None = None,
     ) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             is_task = isinstance(function, Task)
@@ -307,7 +319,7 @@ class TaskDecorators:
             if not is_task:
                 self.job(kind, **{"limit": 1, **options})(function)
                 explain_enqueue(function)
-            self._add_pass(kind, Declared(str(schedule), priority, first_after_s, expires_s))
+            self._add_pass(kind, Declared(str(schedule), priority, first_after_s, expires_s), line_without_zone)
             return function
 
         return register
@@ -437,6 +449,13 @@ class Declarations(TaskDecorators, HookDecorators):
             raise SettingsError(f"{unknown[0]} limits a task that this program does not have. Its tasks: {known}.")
         return handlers
 
+    def _check_declarations(self) -> None:
+        """Raises `SettingsError` if jobs would not run as written. Only a program that is fully imported shows that."""
+        for name, (function, _options) in self._functions.items():
+            check_outermost(name, function)
+        for name, line in self._crons_without_zone.items():
+            check_default_zone(line, project_zone=django_setting.time_zone(), name=name)
+
     def _taken(self) -> dict[str, Handler]:
         """Returns the tasks that this process runs, given its settings `queue` and `role`.
 
@@ -444,6 +463,7 @@ class Declarations(TaskDecorators, HookDecorators):
             SettingsError: A setting, a task or a queue is invalid.
         """
         queues = {name: handler.kind.queue for name, handler in self._handlers.items()}
+        self._check_declarations()
         check_roles(self.settings, queues.values())
         taken = kinds_of(self.settings.role, kinds=queues, table=self.settings.roles)
         if self.settings.queue:

@@ -11,6 +11,7 @@ from rota import settings as settings_module
 from rota.app import ignored
 from rota.app.compute_clients import ComputeClients
 from rota.app.declarations import Declarations
+from rota.app.origins import origins_of
 from rota.errors import SettingsError
 from rota.interfaces.commands import ExecServers
 from rota.interfaces.sessions import Sessions
@@ -21,7 +22,7 @@ from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.queue.fleet.declared_kinds import DeclaredKind, declared_kinds
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.runners.journal.io.from_settings import journal_store_of
-from rota.settings import Settings
+from rota.settings import Settings, django_setting
 from rota.settings.shared import shared_values
 from rota.webhooks.io.kind import WebhookKind
 from rota.worker.claiming.budget import concurrency_of
@@ -94,6 +95,7 @@ def new_worker(
             process_pool=settings.pool == "process",
             prefetch=settings.prefetch,
             declared=_declared_by(app),
+            origins=None if consumer else origins_of(app),
             consumer=consumer,
             exec_machines=partial(_exec_machines, clients._compute),
         ),
@@ -126,7 +128,8 @@ def _handlers_of(app: Declarations) -> dict[str, Handler]:
 
 
 def _declared_by(app: Declarations) -> Mapping[str, DeclaredKind]:
-    return declared_kinds([handler.kind for handler in app._handlers.values()], table=app.settings.roles)
+    kinds = [handler.kind for handler in app._handlers.values()]
+    return declared_kinds(kinds, table=app.settings.roles, time_zone=django_setting.time_zone())
 
 
 def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:

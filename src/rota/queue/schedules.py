@@ -21,6 +21,7 @@ from rota.queue.arguments.metadata import metadata_json, metadata_of, with_entry
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, as_options, given_fields
 from rota.queue.arguments.validation import is_number
 from rota.queue.conditions import KeyLimit
+from rota.queue.declarations.default_zone import check_default_zone
 from rota.queue.job import Enqueued, NewJob, State, open_key
 from rota.queue.new_job import build_job, values_of
 from rota.queue.payloads.codec import check_text
@@ -206,7 +207,14 @@ class Advance(NamedTuple):
 
 
 def define(
-    name: str, job: NewJob, *, cron: Any = None, tz: Any = None, every_s: Any = None, paused: Any = None
+    name: str,
+    job: NewJob,
+    *,
+    project_zone: str | None = None,
+    cron: Any = None,
+    tz: Any = None,
+    every_s: Any = None,
+    paused: Any = None,
 ) -> SetSchedule:
     """Validates a schedule whose runs are copies of `job`. `Schedules.set` documents the arguments and the errors."""
     name = checked_name(name)
@@ -221,6 +229,8 @@ def define(
     if "expires_at" in values:
         raise EnqueueError(f"The schedule {name!r} cannot keep the option expires as a time: give a duration.")
     try:
+        if isinstance(timing, Cron) and tz is None:
+            check_default_zone(timing.line, project_zone=project_zone, name=name)
         expires_s = periodic.checked_expiry(values.get("expires_s"), name=name)
     except SettingsError as error:
         raise EnqueueError(str(error)) from None
@@ -238,7 +248,7 @@ def define(
         payload=job.payload,
         payload_notes=job._payload_notes,
         cron=to_builtin(cron),
-        tz=to_builtin(timing.tz) if isinstance(timing, Cron) else None,
+        tz=to_builtin(timing.tz) if isinstance(timing, Cron) and tz is not None else None,
         every_s=timing.interval_s if isinstance(timing, Every) else None,
         paused=paused,
         **options,

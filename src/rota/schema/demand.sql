@@ -7,6 +7,7 @@ CREATE TABLE :"schema".declared_kinds (
     kind                text        NOT NULL,
     roles               text[]      NOT NULL,
     limits              jsonb       NOT NULL,  -- as in servers.limits: fleet, tenant, fair, rate_count and rate_s
+    time_zone           text,  -- TIME_ZONE of its Django project: see default_schedule_zone
     CONSTRAINT declared_kinds_pkey PRIMARY KEY (kind)
 );
 
@@ -26,12 +27,13 @@ CREATE TABLE :"schema".role_capacities (
 CREATE FUNCTION :"schema".worker_registered() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $function$
 BEGIN
-    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits)
-    SELECT k.key, ARRAY(SELECT jsonb_array_elements_text(k.value -> 'roles')), k.value -> 'limits'
+    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone)
+    SELECT k.key, ARRAY(SELECT jsonb_array_elements_text(k.value -> 'roles')), k.value -> 'limits',
+           k.value ->> 'time_zone'
     FROM jsonb_each(NEW.declared) AS k
     ORDER BY k.key COLLATE "C"
-    ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits
-    WHERE (d.roles, d.limits) IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits);
+    ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits, time_zone = EXCLUDED.time_zone
+    WHERE (d.roles, d.limits, d.time_zone) IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits, EXCLUDED.time_zone);
     RETURN NULL;
 END
 $function$;

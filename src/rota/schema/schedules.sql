@@ -129,6 +129,54 @@ CREATE FUNCTION :"schema".time_zone_ok(tz text) RETURNS boolean LANGUAGE sql AS 
                    true)), ' ')) END
 $$;
 
+-- The values of the minute or the hour field of a valid cron expression. A range may wrap around.
+CREATE FUNCTION :"schema".cron_values(field text, size integer) RETURNS SETOF integer LANGUAGE sql IMMUTABLE AS $$
+    SELECT (first + n) % size
+    FROM regexp_matches(field, '([*]|[0-9]+)(?:-([0-9]+))?(?:/([0-9]+))?', 'g') AS term,
+         CAST(replace(term[1], '*', '0') AS integer) AS first,
+         coalesce(term[2]::integer, CASE WHEN term[1] = '*' OR term[3] IS NOT NULL THEN size - 1 END, first) AS last,
+         generate_series(0, (last - first + size) % size, least(coalesce(term[3]::numeric, 1), size)::integer) AS n
+$$;
+
+-- Whether a valid cron expression has other times in this zone than in UTC, as in rota.queue.declarations.default_zone.
+CREATE FUNCTION :"schema".zone_changes_times(line text, zone text) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    fields text[] := regexp_match(regexp_replace(replace(lower(line COLLATE "C"), '@hourly', '0 * * * *'), '\s*,\s*', ',', 'g'),
+                                  '(\S+)\s+(\S+)\s+[*?]\s+[*]\s+[*?]\s*$');
+    -- Empty if the expression selects days, which begin at another time.
+    minutes integer[] := ARRAY(SELECT hour * 60 + minute FROM :"schema".cron_values(fields[1], 60) AS minute,
+                                                              :"schema".cron_values(fields[2], 24) AS hour);
+BEGIN
+    IF NOT :"schema".time_zone_ok(zone) THEN
+        RETURN true;
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM (SELECT DISTINCT extract(epoch FROM (week AT TIME ZONE zone) - (week AT TIME ZONE 'UTC'))::integer / 60
+                     FROM generate_series(timestamptz '2030-01-01Z', '2030-12-31Z', '168 hours') AS week) AS z(shift)
+        WHERE z.shift <> 0
+          AND (fields IS NULL OR NOT minutes @> ARRAY(SELECT (m + z.shift + 1440) % 1440 FROM unnest(minutes) AS m)));
+END
+$$;
+
+-- Gives a cron expression the zone UTC, unless the TIME_ZONE of its task's project would change its times. This covers
+-- the callers outside that project. As a trigger, it costs them no grant.
+CREATE FUNCTION :"schema".default_schedule_zone() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    zone text := (SELECT d.time_zone FROM :"schema".declared_kinds AS d WHERE d.kind = NEW.kind);
+BEGIN
+    IF zone IS NOT NULL AND :"schema".zone_changes_times(NEW.cron, zone) THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
+            'rota: the schedule %L has no time zone, and %L means other times in UTC than in the TIME_ZONE of its '
+            'task''s project. Give it the tz %L or ''UTC''.', NEW.name, NEW.cron, zone);
+    END IF;
+    NEW.tz := 'UTC';
+    RETURN NEW;
+END
+$$;
+CREATE TRIGGER schedule_without_zone BEFORE INSERT ON :"schema".schedules FOR EACH ROW
+    WHEN (NEW.cron IS NOT NULL AND NEW.tz IS NULL) EXECUTE FUNCTION :"schema".default_schedule_zone();
+
 -- Creates or replaces a schedule inside the caller's transaction:
 -- SELECT rota.set_schedule('digest', 'send_digest', '{"user_id": 7}', cron => '0 8 * * *').
 CREATE FUNCTION :"schema".set_schedule(
@@ -169,7 +217,7 @@ BEGIN
     PERFORM :"schema".put_schedule(
         jsonb_populate_record(CAST(NULL AS :"schema".schedules), jsonb_build_object(
             'tenant', coalesce(tenant, ''), 'name', name, 'kind', kind, 'cron', cron, 'every_s', every_s,
-            'tz', CASE WHEN cron IS NOT NULL THEN coalesce(tz, 'UTC') END, 'priority', coalesce(priority, 0),
+            'tz', tz, 'priority', coalesce(priority, 0),
             'max_tries', max_tries, 'timeout_s', timeout_s, 'queue', queue, 'expires_s', expires_s,
             'metadata', coalesce(metadata, '{}'), 'paused', paused)),
         payload, statement_timestamp(), sets_keys => false);
@@ -189,7 +237,7 @@ RETURNS :"schema".schedules LANGUAGE sql AS $$
             given.limit_key, given.key_concurrency, given.key_rate_count, given.key_rate_s,
             coalesce(given.paused, false), at, at, given.payload_notes)
     ON CONFLICT (tenant, name) DO UPDATE
-    SET kind = given.kind, payload = EXCLUDED.payload, cron = given.cron, tz = given.tz, every_s = given.every_s,
+    SET kind = given.kind, payload = EXCLUDED.payload, cron = given.cron, tz = EXCLUDED.tz, every_s = given.every_s,
         priority = given.priority, max_tries = given.max_tries, timeout_s = given.timeout_s, queue = given.queue,
         expires_s = given.expires_s, metadata = given.metadata, paused = coalesce(given.paused, s.paused),
         payload_notes = given.payload_notes, error = NULL, retry_at = NULL,
@@ -202,7 +250,7 @@ RETURNS :"schema".schedules LANGUAGE sql AS $$
                    CASE WHEN s.due_at IS NOT NULL THEN '[]' WHEN same THEN s.replaced_timings
                         ELSE (s.replaced_timings - (-50)) || jsonb_build_object(
                             'cron', s.cron, 'tz', s.tz, 'every_s', s.every_s, 'since', s.timing_set_at, 'until', at) END
-            FROM (SELECT (s.cron, s.tz, s.every_s) IS NOT DISTINCT FROM (given.cron, given.tz, given.every_s))
+            FROM (SELECT (s.cron, s.tz, s.every_s) IS NOT DISTINCT FROM (given.cron, EXCLUDED.tz, given.every_s))
                  AS timing(same))
     RETURNING s
 $$;

@@ -25,6 +25,7 @@ CREATE UNLOGGED TABLE :"schema".servers (
     program               integer,  -- tells an upgrade whether its release is supported: see fragments.sql
     handler_waits         jsonb,  -- its running jobs that wait for other jobs, as an array of HandlerWait
     uncompared_settings   text[],  -- those that Rota has chosen for this worker, or that do not apply to it
+    origins               jsonb,  -- the modules of its app and its tasks: see rota.queue.fleet.origins
     CONSTRAINT servers_pkey PRIMARY KEY (holder)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);
 

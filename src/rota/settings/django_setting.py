@@ -39,7 +39,7 @@ def written() -> object:
     """Returns `ROTA` as the project has written it, or None."""
     if is_loaded():
         return getattr(sys.modules["django.conf"].settings, "ROTA", None)
-    return _inherited()
+    return (_inherited() or {}).get("values")
 
 
 def values() -> dict[str, Any]:
@@ -53,6 +53,16 @@ def values() -> dict[str, Any]:
         return {}
     named = {str(key).lower(): value for key, value in given.items()}
     return {name: plain(name, value) for name, value in named.items() if is_setting(name) and value is not None}
+
+
+def time_zone() -> str | None:
+    """Returns `TIME_ZONE`, if this process belongs to a project that sets it."""
+    if not is_loaded():
+        zone: str | None = (_inherited() or {}).get("time_zone")
+        return zone
+    settings = sys.modules["django.conf"].settings
+    # Django's default is America/Chicago, which says nothing about the project.
+    return settings.TIME_ZONE if settings.is_overridden("TIME_ZONE") else None
 
 
 def is_setting(name: str) -> bool:
@@ -73,7 +83,7 @@ def plain(name: str, value: Any) -> Any:
 
 def exported() -> str:
     """Returns the value of `VARIABLE` for this project."""
-    return json.dumps({"module": django_settings_module(), "values": values()}, default=str)
+    return json.dumps({"module": django_settings_module(), "values": values(), "time_zone": time_zone()}, default=str)
 
 
 def inherit(copy: str) -> None:
@@ -85,4 +95,4 @@ def _inherited() -> dict[str, Any] | None:
     copy = json.loads(os.environ.get(VARIABLE) or "null")
     if copy is None or copy["module"] != django_settings_module():
         return None
-    return dict(copy["values"])
+    return dict(copy)

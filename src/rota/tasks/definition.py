@@ -35,7 +35,11 @@ class Definition(NamedTuple):
 
 def module_of(function: Callable[..., Any]) -> str:
     """Returns the name of a function's module. A script gets the name under which a worker would import it."""
-    name = getattr(function, "__module__", None) or "__main__"
+    return importable_name(getattr(function, "__module__", None) or "__main__")
+
+
+def importable_name(name: str) -> str:
+    """Returns the name of a loaded module. A script gets the name under which a worker would import it."""
     if not (name.startswith("__") and name.endswith("__")):
         return name
     module = sys.modules.get(name)

@@ -80,6 +80,7 @@ class Memory:
         self._store = MemoryStore(clock=clock, random=self._random)
         self._store.rows.on_run_after = self._on_run_after
         self._picker = JobPicker(self._store, app._handlers, app.settings.roles)
+        app._check_declarations()
         self._draining = False
         self._job_pools = None if dsn is None else LoopLocal(lambda: _job_pool(app, dsn))
         self.desk = MemoryBackend(

@@ -79,18 +79,13 @@ MISTAKES = {
     "crm/schedules.py": "",
     "mysite/tasks.py": "",
     "mysite/jobs/mail.py": "",
-    "billing/tasks/__init__.py": LOCK
-    + """
+    "billing/tasks/__init__.py": """
 import rota
 from shop.tasks import app
 blueprint = rota.Blueprint()
 
 @blueprint.cron("@daily")
 def dun(): ...
-
-@lock
-@app.cron("@daily")
-def invoice(): ...
 """,
     "billing/tasks/refunds.py": "",
 }
@@ -122,7 +117,6 @@ TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend", "MAX_TRIES": 
         f"{folder}/rota.toml is ignored",
         "sync_leads (scheduled), in crm.tasks: they are declared on another app",
         "dun (scheduled), in billing.tasks: its app does not include their blueprint",
-        "'invoice' skip the decorator above it, on billing.tasks.invoice",
         "Nothing imports crm.schedules, billing.tasks.refunds, mysite.tasks, mysite.jobs.mail,",
     ]
     assert len(unread + not_run) == len(expected)
@@ -198,6 +192,48 @@ def test_only_the_check_imports_the_tasks_and_finds_that_a_worker_cannot_start(t
     assert "Two tasks have the name 'cleanup'" in checked.err
     own = manage(folder, "own")
     assert (own.status, own.out, own.err) == (0, "", "")
+
+
+@pytest.mark.ci
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("declared", "cause"),
+    [
+        ("@transaction.atomic\n@task", "'crm.tasks.sync' would skip the decorator"),
+        ("@lock\n@task", "'crm.tasks.sync' would skip the decorator"),
+        ("@app.cron('0 9 * * *')", "tz='America/New_York'"),
+    ],
+)
+def test_the_check_and_a_worker_refuse_what_would_not_run_as_written(tmp_path, migrated_dsn, declared, cause):
+    settings = "TIME_ZONE = 'America/New_York'\nTASKS = {'default': {'BACKEND': 'rota.contrib.django.RotaBackend'}}"
+    tasks = f"""{LOCK}
+from django import VERSION
+from django.db import transaction
+from importlib import import_module
+from shop.tasks import app
+task = import_module("django.tasks" if VERSION >= (6,) else "django_tasks").task
+
+@task
+@lock
+def correct(): ...
+correct = correct.using(priority=5)
+
+{declared}
+def sync(): ...
+"""
+    folder = project(tmp_path, dsn=migrated_dsn, settings=settings, files={"crm/tasks.py": tasks})
+    checked, worked = manage(folder, "check"), manage(folder, "rota", "worker", "--burst")
+    assert "(rota.W004)" in checked.err and cause in checked.err
+    assert worked.status == 2 and cause in worked.out + worked.err
+
+
+@pytest.mark.parametrize("through_manage_py", [pytest.param(True, marks=pytest.mark.ci), False])
+def test_the_command_needs_a_zone_to_store_a_schedule(tmp_path, migrated_dsn, through_manage_py):
+    folder = project(tmp_path, dsn=migrated_dsn, settings="TIME_ZONE = 'America/New_York'")
+    command = [sys.executable, "manage.py", "rota"] if through_manage_py else ROTA
+    argv = [*command, "schedules", "set", "daily", "cleanup", "--cron", "0 9 * * *"]
+    done = run(argv, folder=folder, environ=IN_DJANGO | {"ROTA_DSN": migrated_dsn})
+    assert done.status == 2 and "tz='America/New_York'" in done.err
 
 
 SCHEMA = "print('noise')\nROTA = {'schema': 'jobs'}"

@@ -155,21 +155,23 @@ def test_an_import_error_in_a_tasks_module_stops_the_worker(store, tmp_path, mor
     ],
     ids=["in ROTA_APP", "on the command line"],
 )
-def test_a_named_app_runs_although_a_tasks_module_cannot_be_imported(store, psql, tmp_path, command, named):
-    add_app(tmp_path, "import celery_that_is_missing")
+@pytest.mark.parametrize(
+    ("tasks", "urls", "cause"),
+    [("import celery_that_is_missing", None, "celery_that_is_missing"), ("", "missing_urls", "missing_urls")],
+    ids=["tasks", "URLconf"],
+)
+def test_a_named_app_does_not_run_with_a_part_of_the_project(
+    store, psql, tmp_path, *, command, named, tasks, urls, cause
+):
+    add_app(tmp_path, tasks)
     (tmp_path / "extra/jobs.py").write_text(
-        "from rota.contrib.django import make_app\napp = make_app()\n"
-        "@app.job(isolation='process', max_tries=1)\ndef answer(): return 42"
+        "from rota.contrib.django import make_app\napp = make_app()\n@app.job\ndef answer(): return 42"
     )
-    variables = environ(store, **WITHOUT_BACKEND, **named, ROOT_URLCONF="missing") | {
-        "PYTHONPATH": f"{SITE}:{tmp_path}"
-    }
+    variables = environ(store, **WITHOUT_BACKEND, **named, ROOT_URLCONF=urls) | {"PYTHONPATH": f"{SITE}:{tmp_path}"}
     psql(store, "SELECT rota.enqueue('answer')")
-    with running(command, folder=tmp_path, environ=variables) as worker:
-        assert "celery_that_is_missing" in worker.says("worker started")
-        worker.says("the URLconf is skipped")
-        until(lambda: psql(store, "SELECT count(*) FROM rota.open_jobs") == "0", "the job has ended")
-        assert psql(store, "SELECT result FROM rota.jobs") == "42", worker.err
+    done = run(command, folder=tmp_path, environ=variables)
+    assert done.status == 2 and cause in done.err
+    assert psql(store, "SELECT state FROM rota.jobs") == "queued"
 
 
 @pytest.mark.soak

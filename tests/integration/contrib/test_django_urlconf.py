@@ -1,11 +1,11 @@
-"""A Django worker runs its jobs whatever the import of the URLconf does."""
+"""A Django worker does not start without the tasks and signal receivers that its URLconf imports."""
 
 import pytest
 
 pytestmark = pytest.mark.ci
 
 
-def start_worker(site, urls):
+def run_worker(site, urls):
     settings = "INSTALLED_APPS = ['rota.contrib.django']\nROOT_URLCONF = 'urls'\nSECRET_KEY = 'test'"
     site.write(settings, name="settings.py", header="")
     site.write(urls, name="urls.py", header="from shop import app\n")
@@ -20,7 +20,7 @@ def start_worker(site, urls):
         """,
         header="",
     )
-    site.worker(DJANGO_SETTINGS_MODULE="settings")
+    return site.rota("worker", "shop:app", "--burst", DJANGO_SETTINGS_MODULE="settings")
 
 
 @pytest.mark.matrix
@@ -29,7 +29,8 @@ def start_worker(site, urls):
     ["raise SystemExit('STRIPE_KEY is not set')", "@app.task\ndef answer(): return 0"],
     ids=["exits", "repeats a name"],
 )
-def test_a_urlconf_that_fails_in_a_worker_is_skipped(site, urls):
+def test_a_urlconf_that_fails_stops_the_worker(site, urls):
     site.sql("SELECT rota.enqueue('answer')")
-    start_worker(site, urls)
-    assert site.outcomes() == [("done", 42)]
+    done = run_worker(site, urls)
+    assert done.status == 2 and "urls cannot be imported" in done.err
+    assert site.sql("SELECT state FROM rota.jobs") == [("queued",)]

@@ -8,6 +8,8 @@ import psycopg
 import pytest
 
 import rota
+from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.servers import Server
 from rota.queue.job import NewJob
 from rota.queue.monitor.io.health import check_schedules
 from rota.queue.schedules import define
@@ -15,6 +17,7 @@ from tests.integration.console.running_worker import working
 from tests.integration.console.sites import eventually
 from tests.integration.queue.callers_libraries import CALLERS
 from tests.integration.rota_calls import Rota, refused
+from tests.unit.queue.declarations.test_default_zone import CHANGED, UNCHANGED
 
 TEXT = "Zoë 100% %s $1 :name 'single'"
 MAKE_DUE = "UPDATE rota.schedules SET due_at = now()"
@@ -91,6 +94,28 @@ def test_sql_and_python_accept_the_same_cron_lines(sql):
             assert not accepted, line
         else:
             assert accepted, line
+
+
+def test_sql_and_python_require_a_zone_for_the_same_lines(sql):
+    for line, zone in [*CHANGED, *UNCHANGED]:
+        if zone is not None:
+            assert value(sql, "SELECT rota.zone_changes_times(%s, %s)", line, zone) is ((line, zone) in CHANGED), line
+
+
+async def test_a_caller_outside_the_project_needs_a_zone_and_stored_schedules_stay(app, sql):
+    store = "SELECT rota.set_schedule('s', 'zoned', cron => '0 9 * * *')"
+    sql.execute(store)
+    server = Server("worker", "host", 1, "0", "all", {}, {})
+    declared = {"zoned": DeclaredKind(["default"], {}, "America/New_York")}
+    await (await app._store()).serve(server, running={}, declared=declared)
+    with pytest.raises(psycopg.errors.InvalidParameterValue, match="America/New_York"):
+        sql.execute(store)
+    with pytest.raises(rota.EnqueueError, match="America/New_York"):
+        await app.schedules.set("s", "zoned", cron="0 9 * * *")
+    await (await app._store()).schedules.enqueue_due()
+    assert value(sql, "SELECT extract(hour FROM due_at AT TIME ZONE 'UTC') FROM rota.schedules") == 9
+    assert (await app.schedules.set("s", "zoned", cron="0 8 * * *", tz="UTC")).tz == "UTC"
+    assert (await app.schedules.set("s", "zoned", cron="@hourly")).tz == "UTC"
 
 
 def test_sql_refuses_invalid_schedules(sql):

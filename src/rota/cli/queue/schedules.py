@@ -45,7 +45,10 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     kind: Annotated[str, Argument(help="The task's name.", metavar="TASK")],
     payload: Annotated[str | None, Argument(help="The payload or the task's arguments.", metavar="JSON")] = None,
     cron: Annotated[str | None, Option("--cron", help="A cron expression.", metavar="LINE")] = None,
-    tz: Annotated[str | None, Option("--tz", help="Its time zone. Default: UTC.", metavar="ZONE")] = None,
+    tz: Annotated[
+        str | None,
+        Option("--tz", help="Its time zone. Default: UTC, unless Django's TIME_ZONE differs.", metavar="ZONE"),
+    ] = None,
     every: Annotated[float | None, duration_option("--every", help="An interval instead: 90s, 15m, 2h.")] = None,
     tenant: Tenant = None,
     priority: job_flags.Priority = 0,

@@ -40,7 +40,7 @@ def discover() -> Discovered:
     """Imports the `tasks` module of each installed app, and the modules in ROTA_TASK_MODULES.
 
     With `RotaBackend`, it also imports the URLconf, because Django allows a task in any module. Without it, a `tasks`
-    module that raises is skipped, because it may have nothing to do with Rota.
+    module that raises is skipped, so that the project can still enqueue. A worker calls `require_all`.
 
     Raises:
         SettingsError: A listed module does not exist.
@@ -81,13 +81,17 @@ def import_urlconf() -> SettingsError | None:
     return None
 
 
+def require_all() -> None:
+    """Raises `SettingsError` if a worker would lack tasks, schedules or signal receivers because an import failed."""
+    if failure := next(iter(discover().errors), None) or import_urlconf():
+        raise failure
+
+
 @functools.cache
 def log_skipped() -> None:
-    """Logs a warning for each module that was skipped, once."""
+    """Logs each module that is meant for another job queue, once."""
     for name, error in discover().skipped.items():
-        log.warning("a tasks module is skipped", module=name, error=error.traceback or str(error))
-    if failure := import_urlconf():
-        log.warning("the URLconf is skipped", error=getattr(failure, "traceback", None) or str(failure))
+        log.info("a tasks module is skipped", module=name, error=str(error))
 
 
 def _is_for_another_queue(config: Any, error: ProgramImportError) -> bool:

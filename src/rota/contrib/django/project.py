@@ -152,7 +152,7 @@ def project_app() -> App:
     app = None if location is None else import_app(location, App)
     errors = discovery.discover().errors
     if errors and conf.program() is None:
-        # Only the Django setting ROTA_APP shows that the project's jobs can run without these modules.
+        # Only the Django setting ROTA_APP shows that the project's app can be found without these modules.
         raise errors[0]
     if app is None:
         if len(made := list(APPS)) > 1:
@@ -202,9 +202,10 @@ def on_setting_changed(*, setting: str, **_details: Any) -> None:
 
 
 def prepare_worker() -> None:
-    """Logs the skipped modules, and makes child processes set up the project before they import a handler."""
+    """Refuses an incomplete project, and makes child processes set up the project before they import a handler."""
     if not apps.ready:
         return
+    discovery.require_all()
     discovery.log_skipped()
     if django_settings_module() is not None:
         preload.request(STARTUP_MODULE)

@@ -4,10 +4,11 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+import asyncpg
 import msgspec
 from msgspec import Raw, structs
 
-from rota.errors import RotaError
+from rota.errors import EnqueueError, RotaError
 from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Connection
 from rota.io.postgres.error_classes import is_unavailable
@@ -70,7 +71,10 @@ class SqlSchedules:
     async def apply(self, request: ScheduleRequest, *, now: datetime | None = None) -> list[ScheduleRow]:
         """Runs a request, and returns the rows that it has read, written or deleted."""
         name, args = schedule_statement(request, now=now)
-        return schedule_rows(await self._sql.fetch(name, *args))
+        try:
+            return schedule_rows(await self._sql.fetch(name, *args))
+        except asyncpg.InvalidParameterValueError as error:
+            raise EnqueueError(str(error).removeprefix("rota: ")) from None
 
     async def last_runs(
         self, rows: Sequence[ScheduleRow], *, conn: Connection | None = None, now: datetime | None = None

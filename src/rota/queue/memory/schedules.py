@@ -136,6 +136,8 @@ class MemorySchedules:
 
 
 def _replaced(old: ScheduleRow | None, given: SetSchedule, at: datetime) -> ScheduleRow:
+    if given.cron is not None and given.tz is None:
+        given = structs.replace(given, tz="UTC")
     columns = structs.asdict(given)
     if given.paused is None:
         del columns["paused"]

@@ -1,2 +1,2 @@
 -- Indexes and fills the columns of the previous migration.
--- routines: a7cd841527
+-- routines: cead62e31a

@@ -28,6 +28,7 @@ from rota.queue.schedules import (
     define,
     describe,
 )
+from rota.settings.django_setting import time_zone
 from rota.worker.io.execution.current import tenant_or_inherited
 from rota.worker.io.hooks.registry import Hooks
 lazy from rota.worker.handlers.handler import Handler
@@ -87,7 +88,8 @@ class Schedules:
             job: The job to run, from a task's `new`. A task or its name is accepted too.
             payload: The input of a job that is not built yet, as for `App.enqueue`, in at most 256 KiB.
             cron: A cron expression, as for `App.cron`.
-            tz: The time zone of `cron`. The default is UTC.
+            tz: The time zone of `cron`. The default is UTC. It is required if Django's `TIME_ZONE` would give
+                other times.
             every_s: An interval from 1 second to ten years, instead of `cron`.
             tenant: The tenant of the schedule and its jobs.
             paused: Pauses or resumes the schedule. By default, a paused schedule stays paused.
@@ -100,7 +102,7 @@ class Schedules:
             EnqueueError: Another argument is invalid. The other errors of `App.enqueue` apply too.
         """
         with _template(self._app, job, payload, tenant, options) as built:
-            request = define(name, built, cron=cron, tz=tz, every_s=every_s, paused=paused)
+            request = define(name, built, project_zone=time_zone(), cron=cron, tz=tz, every_s=every_s, paused=paused)
             return (await self._apply(request, conn))[0]
 
     async def get(self, name: str, *, tenant: str | None = None, conn: Any = None) -> Schedule | None:
@@ -175,7 +177,9 @@ class SyncSchedules:
     ) -> Schedule:
         """Creates or replaces a schedule. See `Schedules.set`."""
         with _template(self._app, job, payload, tenant, options) as built:
-            return self._apply(define(name, built, cron=cron, tz=tz, every_s=every_s, paused=paused), conn)[0]
+            return self._apply(
+                define(name, built, project_zone=time_zone(), cron=cron, tz=tz, every_s=every_s, paused=paused), conn
+            )[0]
 
     def get(self, name: str, *, tenant: str | None = None, conn: Any = None) -> Schedule | None:
         """Returns a schedule, or None if it does not exist."""

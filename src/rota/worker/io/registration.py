@@ -13,14 +13,17 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.logs.log import get_logger
+from rota.io.postgres.database import Connection, Database
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, change_key
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.liveness import LIVE_S, SEEN_EVERY_S
+from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.orphans import OrphanWarnings, advice_for, queues_of
 from rota.queue.fleet.servers import ClockReading, Server, set_back_between
 from rota.queue.io.store import Store
 from rota.queue.periodic import GONE_S, MarkPeriodic, PutPeriodic, latest, reconcile
+from rota.worker.io.other_programs import register_unless_clashing
 
 CHANGE_REPORT_INTERVAL_S: Final = 3.0
 """The shortest interval between reports of changed capacity. Operators are waiting for these reports, but a moving
@@ -39,6 +42,7 @@ class Registration:
         random: The source of jitter, so that workers that start together do not refresh together.
         gone_s: How long a pass may be missing from the code of all live workers before it is removed.
         declared: All kinds of the worker's program, which the database keeps for `rota.demand`.
+        origins: Where its app and its tasks come from. Without them, it is compared with no other worker.
 
     Attributes:
         started: Returns the counts of running jobs, given those of the jobs in slots.
@@ -53,10 +57,12 @@ class Registration:
         random: Random,
         gone_s: float = GONE_S,
         declared: Mapping[str, DeclaredKind] | None = None,
+        origins: Origins | None = None,
     ) -> None:
         self.started: Callable[[Mapping[str, int]], Mapping[str, int]] = lambda in_slots: in_slots
         self.is_burst = False
         self._declared = declared
+        self._origins = origins
         self._draining = False
         self._store = store
         self._server = self._written = server
@@ -68,6 +74,18 @@ class Registration:
         self._clock: ClockReading | None = None
         self._orphans = OrphanWarnings()
         self._awaits_others = False
+
+    async def start(self, database: Database, facts: ServerFacts) -> None:
+        """Writes the first row. Raises `SettingsError` if another program has one of the worker's tasks."""
+        if self._origins is None or not self._origins.modules:
+            return
+
+        async def register(conn: Connection) -> None:
+            await self._store.serve(
+                self._server, running={}, facts=facts, declared=self._declared, origins=self._origins, conn=conn
+            )
+
+        await register_unless_clashing(database, self._store, self._origins, register=register)
 
     async def refresh(
         self,
@@ -121,7 +139,7 @@ class Registration:
     async def _write_row(self, running: Mapping[str, int], facts: ServerFacts, draining: bool, clock: float) -> None:
         server = self._server
         database_time = await self._store.serve(
-            server, running=running, draining=draining, facts=facts, declared=self._declared
+            server, running=running, draining=draining, facts=facts, declared=self._declared, origins=self._origins
         )
         self._written, self._last_report, self._written_at = server, change_key(facts, running), clock
         await self._check_clock(ClockReading(clock, database_time, lease_clock()))

@@ -49,6 +49,7 @@ from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.declarations.queues import ALL_ROLES
 from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.servers import Server
 from rota.queue.history.tries import TryEnd
 from rota.queue.io.store import Store
@@ -162,6 +163,7 @@ class WorkerOptions:
     prefetch: bool = True
     declared: Mapping[str, DeclaredKind] = field(default_factory=dict)
     """All of the application's kinds, including those that only other workers run, for `rota.demand`."""
+    origins: Origins | None = None
     concurrency: int | None = None
     fork: ForkMode = True
     served: Served = ALL_QUEUES
@@ -250,7 +252,9 @@ class Worker:
             uncompared_settings=self._options.uncompared_settings,
             limits={name: handler.kind.limits.as_dict() for name, handler in handlers.items() if handler.kind.limits},
         )
-        self._registration = Registration(self._store, server, random=self._random, declared=options.declared)
+        self._registration = Registration(
+            self._store, server, random=self._random, declared=options.declared, origins=options.origins
+        )
         self._failure_handlers = FailureHandlers(
             self._store, [handler.kind for handler in handlers.values()], holder=self.holder
         )
@@ -516,7 +520,8 @@ class Worker:
 
         Raises:
             DatabaseError: The worker could not connect to the database at startup.
-            SettingsError: The settings are invalid, or a lifespan hook failed to start.
+            SettingsError: The settings are invalid, a lifespan hook failed to start, or a worker of another program
+                has a task of the same name.
         """
         if CHILD_MAIN in sys.modules and CURRENT.get() is None:
             raise SettingsError(
@@ -555,7 +560,11 @@ class Worker:
         await self._database.start()
         heartbeat = self._make_heartbeat()
         try:
-            # Start this first, so that the watchdog process starts up while we wait for the database and does not
+            register = partial(self._registration.start, self._database, self._facts())
+            if not await self._health.wait(register, self._stopping):
+                return
+            self._poll_loop.polled_at = lease_clock()
+            # Start this early, so that the watchdog process starts up while we wait for the database and does not
             # compete with the first jobs.
             heartbeat.start()
             # The renewal connection opens before the pool grows, in case the database has few connections left.

@@ -31,6 +31,7 @@ from rota.queue.schedules import (
     ScheduleRequest,
     define,
 )
+from rota.settings.django_setting import time_zone
 
 PAGE_SIZE: Final = 50
 LIST_PATH: Final = "/periodic/schedules"
@@ -120,12 +121,17 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     kept = {name: value for name, value in before.items() if not may_set(call, name)}
     job = job_with(call, params.kind, payload, kept | given | {"tenant": tenant or None})
     try:
-        request = define(params.name, job, cron=params.cron, tz=params.tz, every_s=params.every_s)
+        request = define(
+            params.name, job, project_zone=time_zone(), cron=params.cron, tz=params.tz, every_s=params.every_s
+        )
     except (EnqueueError, PayloadError) as error:
         raise Problem(400, str(error)) from None
     if old is not None and "metadata" not in given:
         request = structs.replace(request, metadata=old.metadata)
-    return await _apply(call, request)
+    try:
+        return await _apply(call, request)
+    except EnqueueError as error:
+        raise Problem(400, str(error), field="tz") from None
 
 
 @section.operation("POST", "/schedules/run", role=Role.OPERATOR)

@@ -16,7 +16,7 @@ from rota.contrib.django.backend.interface import Task
 from rota.contrib.django.backend.kinds import DEFAULT, Route, role_of
 from rota.contrib.django.backend.running import handler_of
 from rota.contrib.django.project import manage_connections
-from rota.worker.handlers.handler import CANNOT_REPORT, IS_TASK
+from rota.worker.handlers.handler import CANNOT_REPORT, FRAMEWORK_TASK, IS_TASK
 
 
 class Registry:
@@ -76,6 +76,7 @@ def _declare(route: Route, app: App, backend: Any) -> None:
         setattr(module, handler.__qualname__, handler)
     handler.__name__, handler.__doc__ = function.__name__, function.__doc__
     setattr(handler, IS_TASK, True)
+    setattr(handler, FRAMEWORK_TASK, route.task)
     setattr(handler, CANNOT_REPORT, True)
     manage_connections(handler)
     app.job(route.kind, queue=role_of(route.queue), **options)(handler)

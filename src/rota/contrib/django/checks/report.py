@@ -32,7 +32,7 @@ def log_ignored(app: Declarations, *, runs_tasks: bool) -> None:
     if not (runs_tasks and apps.ready):
         return
     if TASK not in settings.SILENCED_SYSTEM_CHECKS:
-        ignored.log_skipped(ignored_tasks(app))
+        ignored.log_skipped(list(ignored_tasks(app)))
     if MODULE not in settings.SILENCED_SYSTEM_CHECKS:
         ignored.log_skipped(list(unimported_modules()))
 
@@ -41,22 +41,29 @@ def warnings(load_app: Callable[[], Declarations]) -> list[Any]:
     """Imports the project's tasks as a worker does, and returns the warnings of the system check."""
     try:
         app = load_app()
+        if conf.task_backends():
+            _ = app._handlers
+    except RotaError as error:
+        return [] if conf.task_backends() else [_cannot_start(error)]  # The backend's check reports it.
+    try:
         _validate(app)
     except RotaError as error:
-        if conf.task_backends():
-            return []  # The backend's check reports it.
-        return [Warning(f"A worker cannot start. {error}", hint=getattr(error, "traceback", None), id=START)]
-    skipped = [f"The worker skips a module. {error}" for error in discovery.discover().errors]
+        return [_cannot_start(error)]
     return [
         *(Warning(advice, id=SETTING) for advice in _setting_advice(app)),
-        *(Warning(advice, id=TASK) for advice in [*skipped, *ignored_tasks(app)]),
+        *(Warning(advice, id=TASK) for advice in ignored_tasks(app)),
         *(Warning(advice, id=MODULE) for advice in unimported_modules()),
     ]
 
 
+def _cannot_start(error: RotaError) -> Any:
+    return Warning(f"A worker cannot start. {error}", hint=getattr(error, "traceback", None), id=START)
+
+
 def _validate(app: Declarations) -> None:
     _ = app.settings
-    discovery.import_urlconf()
+    discovery.require_all()
+    app._check_declarations()
     # The settings may name Celery's tasks and queues, which only its worker adds to the app.
     if app._functions and "celery" not in sys.modules:
         app._taken()

@@ -9,7 +9,6 @@ from django.apps import apps
 
 from rota.app.blueprint import Blueprint
 from rota.app.declarations import DECLARERS, Declarations, TaskDecorators
-from rota.app.ignored import skipped_decorators
 from rota.contrib.django import conf, discovery
 from rota.io.libraries import is_library
 from rota.settings.django_setting import django_settings_module
@@ -20,12 +19,7 @@ NAMES_MAX: Final = 5
 """How many names one warning lists."""
 
 
-def ignored_tasks(app: Declarations) -> list[str]:
-    """Returns advice for each task, schedule and decorator that a worker of this app does not run."""
-    return [*_undeclared(app), *skipped_decorators(app)]
-
-
-def _undeclared(app: Declarations) -> Iterator[str]:
+def ignored_tasks(app: Declarations) -> Iterator[str]:
     """Reports the tasks and schedules of other apps and of blueprints, unless this app has them too."""
     for other in list(DECLARERS.values()):
         names = [name for name in other._functions if not _has(app, other, name)]

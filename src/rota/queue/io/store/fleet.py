@@ -16,6 +16,7 @@ from rota.queue.job import State
 lazy from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, decode_facts, encode_facts
 lazy from rota.queue.fleet.declared_kinds import DeclaredKind
 lazy from rota.queue.fleet.handler_waits import HandlerWait
+lazy from rota.queue.fleet.origins import LiveWorker, Origins
 lazy from rota.queue.fleet.servers import OrphanKind, Server, ServerRow
 lazy from rota.queue.pause import Pause, PauseScope
 lazy from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic
@@ -32,8 +33,10 @@ class Fleet(StorePart):
         draining: bool = False,
         facts: ServerFacts | None = None,
         declared: Mapping[str, DeclaredKind] | None = None,
+        origins: Origins | None = None,
         stale_s: float = STALE_S,
         now: datetime | None = None,
+        conn: Connection | None = None,
     ) -> datetime:
         """Registers a worker process or refreshes its row, and deletes the rows not refreshed for `stale_s` seconds.
 
@@ -58,9 +61,19 @@ class Fleet(StorePart):
             now=now,
             settings=json.dumps(dict(server.settings)),
             uncompared_settings=list(server.uncompared_settings),
+            origins=None if origins is None else msgspec.json.encode(origins).decode(),
+            conn=conn,
         )
         seen_at: datetime = rows[0]["seen_at"]
         return seen_at
+
+    async def hold_live_origins(self, *, conn: Connection) -> list[LiveWorker]:
+        """Returns the origins of the live workers. No other worker starts until the transaction of `conn` ends."""
+        await self._sql.fetch("hold_starts.sql", conn=conn)
+        return [
+            LiveWorker(Holder(holder), seen_at, draining, msgspec.json.decode(origins, type=Origins))
+            for holder, seen_at, draining, origins in await self._sql.fetch("origins.sql", LIVE_S, conn=conn)
+        ]
 
     async def declare_on_failure(
         self, holder: Holder, kinds: Mapping[str, str], *, now: datetime | None = None

@@ -4,7 +4,7 @@ A child finds them through the app instead of by their names, so closures and me
 """
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from types import ModuleType
 
@@ -21,14 +21,20 @@ def in_children(handlers: Mapping[str, Handler], *, app: object) -> dict[str, Ha
     }
 
 
-def variable_of(app: object) -> tuple[str, str]:
-    """Returns the module and the name of a variable that holds the app. The outermost import has ended last."""
+def variables_of(app: object) -> Iterator[tuple[str, str]]:
+    """Yields the module and the name of each variable that holds the app, starting with the outermost import."""
     for module_name, module in reversed(list(sys.modules.items())):
         # multiprocessing lists the main module under a second name.
         if type(module) is ModuleType and module.__name__ == module_name:
             for name, value in list(vars(module).items()):
                 if value is app:
-                    return module_name, name
+                    yield module_name, name
+
+
+def variable_of(app: object) -> tuple[str, str]:
+    """Returns the first of `variables_of`."""
+    if (variable := next(variables_of(app), None)) is not None:
+        return variable
     raise SettingsError(
         "With --pool process (the setting pool), child processes import the app. "
         "Assign it to a variable at the top level of a module."

@@ -3,7 +3,8 @@
 -- Parameters: $holder text, $host text, $pid integer, $version text, $role text, $kinds jsonb
 --   (with their limits), $running jsonb, $passes jsonb, $draining boolean, $limits jsonb (the fleet-wide ones, by
 --   kind), $facts jsonb (see rota.queue.fleet.capacity_report), $declared jsonb (all kinds of its program; a trigger
---   copies them to declared_kinds), $settings jsonb (the shared ones), $uncompared_settings text[].
+--   copies them to declared_kinds), $settings jsonb (the shared ones), $uncompared_settings text[],
+--   $origins jsonb or null (see rota.queue.fleet.origins),
 --   $stale_s float8 (how long a row is kept without a refresh), $now timestamptz or null.
 -- Rows: one: seen_at timestamptz, the database's clock.
 -- Locks: the process's own row; the removed rows, FOR UPDATE SKIP LOCKED; if $declared is new, its rows of
@@ -24,10 +25,10 @@ WITH clock AS MATERIALIZED (
 )
 INSERT INTO :"schema".servers AS s
     (holder, host, pid, version, role, kinds, running, passes, draining, limits, facts, declared,
-     settings, uncompared_settings, pass_expiries, program, started_at, seen_at)
+     settings, uncompared_settings, pass_expiries, origins, program, started_at, seen_at)
 SELECT $holder, $host, $pid, $version, $role, $kinds::jsonb, $running::jsonb, passes.plain, $draining,
        $limits::jsonb, $facts::jsonb, $declared::jsonb, $settings::jsonb, $uncompared_settings::text[], passes.expiries,
-       :program, clock.now, clock.now
+       $origins::jsonb, :program, clock.now, clock.now
 FROM clock CROSS JOIN passes
 ON CONFLICT (holder) DO UPDATE
     SET kinds = EXCLUDED.kinds, running = EXCLUDED.running, draining = EXCLUDED.draining, facts = EXCLUDED.facts,
