@@ -7,7 +7,8 @@ from typing import Any, Final
 from bench.fleet.deployment import Deployment, Used
 from bench.fleet.workloads import ended_jobs
 from bench.report import NotMeasured
-from rota.worker.io.pruner import Pruner
+from rota.queue.io.periods import StoredPeriods
+from rota.worker.io.pruner import Pruner, wishes_of
 
 BATCH: Final = 1000
 PAYLOADS: Final = {"small": 0, "large": 1000}
@@ -48,7 +49,8 @@ async def life(deployment: Deployment, kind: str, payload: str, jobs: int) -> Ma
 
     store = await app._store()
     before = await deployment.reading()
-    if (deleted := await Pruner(store, [], keep_s=0, keep_failed_s=0, random=random).prune()) != jobs:
+    periods = StoredPeriods(store.database, lambda: wishes_of({"keep_days": 0, "keep_failed_days": 0}))
+    if (deleted := await Pruner(store, periods, random=random).prune()) != jobs:
         raise NotMeasured(f"retention deleted {deleted:,} of {jobs:,} jobs")
     await deployment.vacuum()
     delete = await deployment.reading() - before

@@ -16,7 +16,7 @@ from rota.errors import EnqueueError
 from rota.io.postgres.database import Database, channel
 from rota.model.ids import BatchId, Holder, JobId
 from rota.model.lease import Lease, Renewal
-from rota.queue.history.retention import Keep, Pruned, Rule
+from rota.queue.history.retention import Pruned, Rule
 from rota.queue.history.tries import LogEntry, OverlapReport, StoredLogEntry, Try
 from rota.queue.io.store import Store
 from rota.queue.job import (
@@ -192,10 +192,6 @@ class Queue:
 
     async def prune_by(self, rule: Rule, **options: Any) -> Pruned:
         result: Pruned = await self.call("prune", rule, now=self.now, **options)
-        return result
-
-    async def keep(self, *keeps: Keep) -> list[Keep]:
-        result: list[Keep] = await self.call("keep", keeps)
         return result
 
     async def tries(self, *ids: JobId) -> list[Try]:

@@ -72,7 +72,7 @@ async def test_results_are_complete_or_refused(queue):
     assert await queue.call("prune_batches", keep_s=50, now=queue.now) == 0
     assert [one.id for one in await results_of(queue, batch_id)] == ids
 
-    await queue.prune_by(Rule("short", False, 50))
+    await queue.prune_by(Rule(("short",), False, 50))
     for page in ({}, {"limit": 1}, {"after": ids[1]}):
         with pytest.raises(BatchNotFound, match="1 of its 2 jobs have been deleted"):
             await results_of(queue, batch_id, **page)

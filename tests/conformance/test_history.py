@@ -7,7 +7,7 @@ import pytest
 
 from rota.model.lease import Lease
 from rota.queue.failures import fingerprint, from_message
-from rota.queue.history.retention import Keep, Rule
+from rota.queue.history.retention import Rule
 from rota.queue.history.tries import LOG_RUNS_KEPT, TRIES_KEPT, LogEntry, OverlapReport, Try, TryEnd
 from rota.queue.job import Answer, Finish, Outcome, Release, State, forever_key, open_key, queued_key
 from tests.conformance.queues import HOLDER, LEASE_S, OTHER, UNKNOWN_ID, Queue, plain
@@ -272,11 +272,11 @@ async def test_each_rule_prunes_only_its_own_jobs(queue: Queue) -> None:
     pruned = await queue.prune_by(Rule(None, False, 50, ("a",)))
     assert (pruned.removed, pruned.before) == (2, queue.at(-50))
     assert await left() == everything - {("b", Outcome.DONE), ("b", Outcome.CANCELLED)}
-    assert (await queue.prune_by(Rule("a", True, 50))).removed == 1
+    assert (await queue.prune_by(Rule(("a",), True, 50))).removed == 1
     assert await left() == {("a", Outcome.DONE), ("a", Outcome.CANCELLED), ("b", Outcome.FAILED)}
-    assert (await queue.prune_by(Rule("b", False, 50))).removed == 0
+    assert (await queue.prune_by(Rule(("b",), False, 50))).removed == 0
     assert (await queue.prune_by(Rule(None, True, 50))).removed == 1
-    assert (await queue.prune_by(Rule("a", False, 50), limit=1)).removed == 1
+    assert (await queue.prune_by(Rule(("a",), False, 50), limit=1)).removed == 1
 
 
 async def test_prune_skips_jobs_that_ended_before_since(queue: Queue) -> None:
@@ -287,14 +287,6 @@ async def test_prune_skips_jobs_that_ended_before_since(queue: Queue) -> None:
     assert (await queue.prune_by(rule, since=queue.at(-150))).removed == 1
     assert (await queue.prune_by(rule, since=queue.at(-150))).removed == 0
     assert (await queue.prune_by(rule)).removed == 1
-
-
-async def test_each_application_sets_the_retention_of_its_own_kinds(queue: Queue) -> None:
-    assert await queue.keep(Keep("a", 60.0), Keep("b")) == [Keep("a", 60.0)]
-    assert await queue.keep(Keep("c", None, 5.0), Keep("b")) == [Keep("a", 60.0), Keep("c", None, 5.0)]
-    assert await queue.keep(Keep("a", 70.0, 80.0)) == [Keep("a", 70.0, 80.0), Keep("c", None, 5.0)]
-    assert await queue.keep(Keep("a")) == [Keep("c", None, 5.0)], "a kind without a retention loses its rule"
-    assert await queue.keep() == [Keep("c", None, 5.0)]
 
 
 # Results

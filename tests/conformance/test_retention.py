@@ -45,7 +45,7 @@ async def test_a_retry_names_a_dependent_that_has_been_deleted(queue):
     await join(queue, parent, [child])
     await queue.finish_one(parent, Outcome.FAILED, error="Its child has failed")
     queue.advance(100)
-    assert (await queue.prune_by(Rule("work", True, 50))).removed == 1
+    assert (await queue.prune_by(Rule(("work",), True, 50))).removed == 1
 
     await queue.retry(child)
     ids = await dependents_of(queue, child)

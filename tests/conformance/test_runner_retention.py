@@ -23,7 +23,7 @@ DAY_S = 86_400.0
 async def retention(fleet: Fleet) -> AsyncIterator[Retention]:
     fetch = fleet.store.database.fetch
     yield Retention(fleet.store.database, keep_s=7 * DAY_S, keep_failed_s=30 * DAY_S, audit_s=365 * DAY_S)
-    await fetch("DELETE FROM rota.retention")
+    await fetch("DELETE FROM rota.retention_periods")
 
 
 async def ended(fleet: Fleet, state: str = "done", **options: str) -> RunnerJob:
@@ -74,7 +74,9 @@ async def test_a_kind_with_its_own_retention_rule_is_left_for_workers_to_prune(
 ) -> None:
     job = await ended(fleet)
     await UsageRecorder(fleet.store.database).record(now=fleet.now)
-    await fleet.store.database.fetch("INSERT INTO rota.retention (kind, keep_s) VALUES ($1, 1)", job.job_type)
+    await fleet.store.database.fetch(
+        "INSERT INTO rota.retention_periods VALUES ('keep_days', $1, 1, 'task', now(), now())", job.job_type
+    )
     fleet.advance(400 * DAY_S)
     assert await retention.prune_jobs(now=fleet.now) == 0
 

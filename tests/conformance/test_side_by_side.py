@@ -361,7 +361,7 @@ class SideBySide(RuleBasedStateMachine):
         self.both("move", ids, priority=priority, delay_s=delay_s)
 
     def prune(self, data: st.DataObject) -> None:
-        kind, others = data.draw(st.sampled_from([(None, ()), (None, ("a",)), ("a", ())]))
+        kind, others = data.draw(st.sampled_from([(None, ()), (None, ("a",)), (("a",), ())]))
         rule = Rule(kind, data.draw(st.booleans()), data.draw(st.sampled_from([120.0, 10.0, 0.0])), others)
         self.both("prune", rule, look_at=data.draw(st.sampled_from([100, 2, 0])))
 

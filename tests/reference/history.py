@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.history.retention import Keep
 from rota.queue.history.tries import (
     LOG_LINES_KEPT,
     LOG_RUNS_KEPT,
@@ -20,10 +19,9 @@ from rota.queue.memory.history import History
 
 @dataclass(slots=True)
 class ReferenceHistory(History):
-    """Adds log records and retention rules to the stored tries."""
+    """Adds log records to the stored tries."""
 
     lines: dict[tuple[Lease, int], StoredLogEntry] = field(default_factory=dict)
-    keeps: dict[str, Keep] = field(default_factory=dict)
 
     def delete_job(self, job_id: JobId) -> None:
         """Deletes the tries and log records of a job."""
@@ -58,11 +56,3 @@ class ReferenceHistory(History):
             of_old_runs = [key for key in keys if key[0].epoch <= epoch - LOG_RUNS_KEPT]
             for key in keys[:-LOG_LINES_KEPT] if has_steps(job_id) else of_old_runs:
                 del self.lines[key]
-
-    def keep(self, rules: Iterable[Keep]) -> list[Keep]:
-        """Stores an application's retention rules, and returns those of all applications."""
-        for keep in rules:
-            self.keeps.pop(keep.kind, None)
-            if keep.keep_s is not None or keep.keep_failed_s is not None:
-                self.keeps[keep.kind] = keep
-        return [self.keeps[kind] for kind in sorted(self.keeps)]

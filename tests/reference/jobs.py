@@ -9,7 +9,7 @@ from itertools import chain
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
-from rota.queue.history.retention import SCAN_ROWS, Keep, Pruned, Rule
+from rota.queue.history.retention import SCAN_ROWS, Pruned, Rule
 from rota.queue.history.tries import LOG_LINES_MAX, LogEntry, OverlapReport, StoredLogEntry
 from rota.queue.job import JobFilter, JobRow, State
 from rota.queue.memory.jobs import MemoryJobs
@@ -20,10 +20,6 @@ class ReferenceJobs(MemoryJobs):
     """Adds the operations of housekeeping and of operators' tools."""
 
     # History
-
-    def keep(self, rules: Sequence[Keep]) -> list[Keep]:
-        """Stores the retention rules of these kinds, and returns the rules of all applications."""
-        return self._history.keep(rules)
 
     def prune(
         self,
@@ -45,7 +41,7 @@ class ReferenceJobs(MemoryJobs):
             for row in self._rows.ended.values()
             if row.finished_at is not None and (since or EPOCH) <= row.finished_at < before
             if (row.state is State.FAILED) == rule.failed
-            and (row.kind not in rule.others if rule.kind is None else row.kind == rule.kind)
+            and (row.kind not in rule.others if rule.kinds is None else row.kind in rule.kinds)
             and not self._batches.keeps_jobs(row.batch_id)
             and not self._rows.find(self._dependencies.root_causes.get(row.id))
             and not (row.order_key in blocked and self._rows.blocks_key(row))

@@ -66,7 +66,6 @@ class ReferenceStore(MemoryStore):
         self.skip = keys.skip
         self.set_key_limit = keys.set_key_limit
 
-        self.keep = jobs.keep
         self.prune = jobs.prune
         self.stopped = jobs.stopped
         self.log = jobs.log

@@ -162,7 +162,7 @@ class Outside:
 
     def prune(self) -> None:
         self._world.after(PRUNE_EVERY_S, self.prune)
-        self._world.statement("prune", Rule(CHILD, failed=False, keep_s=2.0))
+        self._world.statement("prune", Rule((CHILD,), failed=False, keep_s=2.0))
         self._world.statement("prune", Rule(None, failed=self._random.random() < 0.5, keep_s=30.0))
 
     def retry_from_step(self) -> None:

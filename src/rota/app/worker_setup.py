@@ -20,6 +20,7 @@ from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
 from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.queue.fleet.declared_kinds import DeclaredKind, declared_kinds
+from rota.queue.history.periods import given_s
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.settings import Settings, django_setting
@@ -32,6 +33,7 @@ from rota.worker.handlers.handler import Handler
 from rota.worker.io.children.pooling import in_children, variable_of
 from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
+from rota.worker.io.pruner import WORKER_PERIODS
 from rota.worker.io.worker import Worker, WorkerOptions
 from rota.worker.recycling import RecycleLimits
 lazy from rota.runners.journal.io.worker import WorkerJournals
@@ -75,8 +77,8 @@ def new_worker(
         options=WorkerOptions(
             poll_s=settings.poll_s,
             stop_grace_s=settings.stop_grace_s,
-            keep_s=settings.keep_days * 86_400,
-            keep_failed_s=settings.keep_failed_days * 86_400,
+            periods_s={name: given_s(getattr(settings, name)) for name in WORKER_PERIODS},
+            all_kinds=tuple(handler.kind for handler in app._handlers.values()),
             job_pool_size=settings.job_pool_size,
             cancel_grace_s=settings.cancel_grace_s,
             ends_process=ends_process,

@@ -41,6 +41,9 @@ CREATE FUNCTION :"schema".grant_rules()
            (86, false, 'INSERT',  'servers',         'SELECT',  '{connected_runners, session_callers}'),
            (86, false, 'SELECT',  'runner_jobs',     NULL,      '{session_callers}'),
            (86, true,  NULL,      'runner_jobs',     NULL,      '{machine_failures, failing_machines}'),
+           (109, true, 'INSERT',  'servers',         'SELECT, INSERT, UPDATE, DELETE', '{retention_periods}'),
+           (109, true, 'INSERT',  'gateways',        'SELECT, INSERT, UPDATE, DELETE', '{retention_periods}'),
+           (109, true, 'INSERT',  'console_audit',   'SELECT, INSERT, UPDATE, DELETE', '{retention_periods}'),
            -- This marker only selects the roles to check. Their oldest grants name servers, but not messages.
            (101, true,  'INSERT', 'servers',         NULL,      '{}'),
            (101, false, 'SELECT', 'dependencies',    NULL,      '{deleted_dependents}'),

@@ -28,7 +28,32 @@ CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs F
 --   open_jobs.set_aside_for             Likewise part of those rows. Django's fixtures can contain all three columns.
 --   servers.settings_digest             Its workers write it.
 --   gateways.lists_runners              Its gateways write it.
+--   the rows of retention               Its workers write them, and previous_periods.sql reads them.
 --   the rows of bulk_actions            Its consoles add them. Move them to all_bulk_actions, and keep the empty table.
+
+-- Its workers delete jobs by their own settings. This refuses that while a program has stored a longer period.
+CREATE FUNCTION :"schema".check_retention() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    kept text;
+BEGIN
+    SELECT e.kind INTO kept
+    FROM (SELECT d.kind, d.state, max(d.finished_at) AS finished_at FROM deleted AS d GROUP BY 1, 2) AS e
+    JOIN :"schema".retention_periods AS p
+      ON p.kind = coalesce((SELECT own.kind FROM :"schema".retention_periods AS own WHERE own.kind = e.kind LIMIT 1), '')
+    WHERE (p.setting = 'keep_days' OR p.setting = 'keep_failed_days' AND e.state = 'failed') AND p.origin <> 'default'
+      AND e.finished_at > now() - make_interval(secs => p.keep_s)
+    LIMIT 1;
+    IF FOUND THEN
+        RAISE EXCEPTION 'rota: the database keeps the jobs of % longer than this worker would. Upgrade the worker', kept;
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER check_retention AFTER DELETE ON :"schema".ended_jobs REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT
+    WHEN (current_setting('rota.job_rows_max', true) <> ''
+          AND coalesce(current_setting('rota.program', true), '') COLLATE "C" < '0098')
+    EXECUTE FUNCTION :"schema".check_retention();
 
 -- Its put_pass.sql sets the deadline of a run that it has just added.
 CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT NULL)

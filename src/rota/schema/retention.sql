@@ -1,4 +1,15 @@
--- What is kept of a deleted job because other jobs, or a manual retry, may still ask for it.
+-- The retention periods, and what is kept of a deleted job because other jobs, or a manual retry, may still ask for it.
+
+-- The periods that processes have asked for. The longest of a setting and a kind applies. See rota.queue.history.periods.
+CREATE TABLE :"schema".retention_periods (
+    setting             text             NOT NULL,
+    kind                text             NOT NULL,  -- empty for the whole database
+    keep_s              double precision NOT NULL,
+    origin              text             NOT NULL,  -- task, setting, default or upgrade
+    since               timestamptz      NOT NULL,  -- it has been confirmed without a gap from then to seen_at
+    seen_at             timestamptz      NOT NULL,
+    CONSTRAINT retention_periods_pkey PRIMARY KEY (setting, kind, keep_s)
+);
 
 -- The outcome of a deleted job whose forever or throttle key still gives its id to each duplicate. It goes with the key.
 CREATE TABLE :"schema".key_outcomes (

@@ -42,7 +42,7 @@ CREATE TABLE :"schema".job_logs (
     CONSTRAINT job_logs_pkey PRIMARY KEY (job_id, epoch, number)
 ) WITH (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000);
 
--- The kinds whose ended jobs stay for another time than the settings say; their workers write it, and all obey.
+-- The tasks' own periods, as the workers of the previous release store them: see previous_release.sql.
 CREATE TABLE :"schema".retention (
     kind                text             NOT NULL,
     keep_s              double precision,

@@ -74,11 +74,19 @@ else:
 # refuse to encode. `float(...)` creates an object that no literal shares.
 _LEASE_NOT_SET: Final = float("300")
 _TASK_STALL_NOT_SET: Final = float("86400")
+PERIODS: Final = frozendict(
+    keep_days=float("7"),
+    keep_failed_days=float("7"),
+    webhook_keep_days=float("30"),
+    console_audit_days=float("365"),
+    gateway_audit_days=float("365"),
+)
+"""The settings by which stored data is deleted, with their defaults. The database stores them."""
 
 
 def is_set(value: float) -> bool:
-    """Returns whether the program has given a value for `lease_s` or `task_stall_s`."""
-    return value is not _LEASE_NOT_SET and value is not _TASK_STALL_NOT_SET
+    """Returns whether the program has given a value for `lease_s`, `task_stall_s` or one of `PERIODS`."""
+    return all(value is not unset for unset in (_LEASE_NOT_SET, _TASK_STALL_NOT_SET, *PERIODS.values()))
 
 
 def in_unit_of(name: str, value: Any) -> Any:
@@ -213,10 +221,13 @@ class Settings:
         "How long a worker process may take to start and poll for the first time. After that it is replaced.",
     )
     keep_days: _Duration = _setting(
-        7.0, checks.days(0.001, 3650), RETENTION, "How long ended jobs are kept, unless their task sets this."
+        PERIODS["keep_days"],
+        checks.days(0.001, 3650),
+        RETENTION,
+        "How long ended jobs are kept, unless their task sets this.",
     )
     keep_failed_days: _Duration = _setting(
-        7.0,
+        PERIODS["keep_failed_days"],
         checks.days(0.001, 3650),
         RETENTION,
         "How long failed jobs are kept, unless their task sets this. They are never deleted sooner than other jobs.",
@@ -391,7 +402,10 @@ class Settings:
         "How many runners may connect to a gateway per second. Runners that hold jobs are counted separately.",
     )
     gateway_audit_days: _Duration = _setting(
-        365.0, checks.days(1, 36_500), GATEWAY, "How long events of the runners' audit trail are kept."
+        PERIODS["gateway_audit_days"],
+        checks.days(1, 36_500),
+        GATEWAY,
+        "How long events of the runners' audit trail are kept.",
     )
     runner_gateway: str | None = _setting(
         None, checks.text, RUNNER, "The gateway that a runner connects to: `wss://host` or `wss://host:port/prefix`."
@@ -714,7 +728,10 @@ class Settings:
         "How long a name stays locked, and how long its failed logins are counted after the last one.",
     )
     console_audit_days: _Duration = _setting(
-        365.0, checks.days(1, 36_500), CONSOLE, "How long entries of the console's audit log are kept."
+        PERIODS["console_audit_days"],
+        checks.days(1, 36_500),
+        CONSOLE,
+        "How long entries of the console's audit log are kept.",
     )
     console_hidden_fields: tuple[str, ...] | None = _setting(
         None,
@@ -818,7 +835,7 @@ class Settings:
         "The name of a task that is enqueued when failures turn a target off. Use it to notify the target's owners.",
     )
     webhook_keep_days: _Duration = _setting(
-        30.0,
+        PERIODS["webhook_keep_days"],
         checks.days(0.001, 3650),
         WEBHOOKS,
         "How long delivered and failed deliveries are kept, with their log. A target that is off keeps its failed "

@@ -22,7 +22,7 @@ from tests.conformance.reruns.tasks import TIMEOUT_S, Tasks
 from tests.conformance.reruns.world import World
 
 KEEP_S: Final = 12 * 3600
-RETENTION: Final = rules([], keep_s=KEEP_S, keep_failed_s=60 * KEEP_S)
+RETENTION: Final = rules({("keep_days", ""): KEEP_S, ("keep_failed_days", ""): 60 * KEEP_S})
 
 
 class TooSlow(Exception):

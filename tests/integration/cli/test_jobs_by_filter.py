@@ -41,6 +41,13 @@ def test_only_the_matching_jobs_are_cancelled_and_deleted(rota, psql, counts):
     assert counts() == ["b|queued|2"]
 
 
+def test_a_delete_by_age_spares_queued_jobs_unless_their_state_is_given(rota, psql, counts):
+    rota("jobs", "cancel", "--task", "a", "--yes")
+    assert rota.json("jobs", "delete", "--older", "0s", "--yes")["states"] == {"cancelled": 1200}
+    assert counts() == ["b|queued|3"]
+    assert rota.json("jobs", "delete", "--older", "0s", "--state", "queued", "--yes")["states"] == {"queued": 3}
+
+
 @pytest.mark.soak
 def test_the_next_run_of_a_periodic_task_matches_only_by_its_kind(rota, psql):
     (rota.folder / "daily.py").write_text("import rota\napp = rota.App()\n@app.every(hours=24)\ndef report(ctx): ...")

@@ -1,7 +1,6 @@
 """Rules for every table and function, present or future, and Rota under a publication of all tables."""
 
 import re
-from random import Random
 
 import psycopg
 import pytest
@@ -9,7 +8,6 @@ import pytest
 from rota.io.postgres import migrate
 from rota.io.postgres.database import Database, Target
 from rota.queue.io.store import Store
-from rota.worker.io.pruner import Pruner
 from tests.integration.console.history import OWN, fill, shop
 from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import serving
@@ -17,6 +15,7 @@ from tests.integration.monitor.test_statistics import add
 from tests.integration.project.roles import current_grants
 from tests.old_schemas import released_sql
 from tests.pages import ROOT
+from tests.pruning import pruner_of
 
 PUBLISH = "CREATE PUBLICATION everything FOR ALL TABLES"
 # Unlogged tables are never published. Each partition needs an identity of its own, and PostgreSQL 18 refuses one that
@@ -70,7 +69,7 @@ async def test_a_published_database_is_migrated_and_pruned(any_dsn, installed):
         await migrate.up(database.target)
         add(conn)
         try:
-            pruner = Pruner(Store(database), [], keep_s=1, keep_failed_s=1, random=Random(1))
+            pruner = pruner_of(Store(database), 1)
             assert await pruner.prune() == (60 if installed else 30)
         finally:
             await database.stop()

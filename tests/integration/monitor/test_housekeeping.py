@@ -1,7 +1,6 @@
 """`rota doctor` reports housekeeping that keeps failing, and only the charts keep rows of tenants without jobs."""
 
 import asyncio
-from random import Random
 
 import psycopg
 import pytest
@@ -17,6 +16,7 @@ from rota.worker.io import poll_loop, pruner
 from tests.integration.monitor.test_statistics import add
 from tests.integration.runners.gateways import gateway
 from tests.integration.webhooks.receivers import eventually, make_app, working
+from tests.pruning import pruner_of
 
 REFUSE = """
     CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'not today'; END $$;
@@ -117,7 +117,7 @@ async def test_the_rows_of_many_tenants_go_with_their_jobs_except_for_their_char
     tenants = 400
     conn.execute(TENANTS.format(tenants=tenants))
     keeps = [KindSettings(name="kept", keep_s=1e6, keep_failed_s=1e6)]
-    assert await pruner.Pruner(Store(database), keeps, keep_s=1, keep_failed_s=1, random=Random(1)).prune() > 500
+    assert await pruner_of(Store(database), 1, keeps).prune() > 500
     found = {}
     for (table,) in conn.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'rota'").fetchall():
         rows = f"SELECT DISTINCT substring(t::text, 'tenant (\\d+)') FROM rota.{table} AS t WHERE t::text ~ 'tenant '"

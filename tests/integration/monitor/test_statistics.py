@@ -18,8 +18,8 @@ from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.statistics import Statistics
 from rota.queue.monitor.overview import EVERYTHING, Viewer
 from rota.queue.monitor.series import STEPS, Span
-from rota.worker.io.pruner import Pruner
 from tests.old_schemas import released_sql
+from tests.pruning import pruner_of
 
 VIEWERS = (EVERYTHING, Viewer("acme"), Viewer("all"), Viewer("nobody"))
 ADD = """
@@ -103,14 +103,14 @@ async def test_counts_follow_retry_cancel_and_retention(database: Database, conn
     await assert_exact(database, conn)
     await store.cancel(retried[:3], reason="No")
     await assert_exact(database, conn)
-    assert await Pruner(store, [], keep_s=1800, keep_failed_s=1800, random=Random(1)).prune() > 30
+    assert await pruner_of(store, 1800).prune() > 30
     await assert_exact(database, conn)
     assert conn.execute("SELECT count(*) FROM rota.ended_changes").fetchone() == (0,)
 
 
 async def test_a_worker_charts_jobs_before_it_prunes_them(database: Database, conn: psycopg.Connection) -> None:
     add(conn)
-    assert await Pruner(Store(database), [], keep_s=1, keep_failed_s=1, random=Random(1)).prune() == 30
+    assert await pruner_of(Store(database), 1).prune() == 30
     assert sum(point.done for point in (await MonitorQueries(database).series(Span.HOUR)).points) == 18
     assert conn.execute("SELECT count(*) FROM rota.ended_counts").fetchone() == (0,)
 
@@ -121,7 +121,7 @@ async def test_retention_and_counts_work_while_the_rollup_fails(
     monkeypatch.setattr(statistics, "UNCOUNTED_MAX", 2)
     add(conn, 60, apart_s=60)
     conn.execute("DROP FUNCTION rota.add_to_rollup")
-    assert await Pruner(Store(database), [], keep_s=1800, keep_failed_s=1800, random=Random(1)).prune() > 30
+    assert await pruner_of(Store(database), 1800).prune() > 30
     await assert_exact(database, conn)
 
 
@@ -299,7 +299,7 @@ async def test_a_long_queue_is_counted_once_for_all_readers(
 async def test_workers_renew_a_slow_count_so_that_commands_do_not_wait(database, conn, monkeypatch):
     monkeypatch.setattr(statistics, "QUEUED_LIVE_MAX", 2)
     queries = MonitorQueries(database)
-    pruner = Pruner(Store(database), [], keep_s=1e6, keep_failed_s=1e6, random=Random(1))
+    pruner = pruner_of(Store(database), 1e6)
     backdate = "UPDATE rota.queued_counts SET counted_at = now() - %s, recount_at = now() - interval '1 second'"
 
     async def counted():
@@ -320,7 +320,7 @@ async def test_workers_renew_a_slow_count_so_that_commands_do_not_wait(database,
 @pytest.mark.parametrize(("age_s", "expected"), [(120, 5), (601, 6)])
 async def test_workers_seldom_renew_a_quick_count(database, conn, monkeypatch, age_s, expected):
     monkeypatch.setattr(statistics, "QUEUED_LIVE_MAX", 2)
-    pruner = Pruner(Store(database), [], keep_s=1e6, keep_failed_s=1e6, random=Random(1))
+    pruner = pruner_of(Store(database), 1e6)
     enqueue(conn, 5, "acme")
     await pruner.prune()
     enqueue(conn, 1, "acme")

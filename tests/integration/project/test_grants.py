@@ -4,7 +4,6 @@ import asyncio
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from random import Random
 
 import psycopg
 import pytest
@@ -16,7 +15,6 @@ from rota.runners.gateway.io.usage import UsageRecorder
 from rota.runners.monitor.io.doctor import run_checks
 from rota.runners.monitor.io.status import RunnerStatus
 from rota.settings import Settings
-from rota.worker.io.pruner import Pruner
 from tests.integration.console.history import OWN, fill, shop
 from tests.integration.console.routes import GET_PATHS, filled_in
 from tests.integration.console.sites import serving
@@ -26,6 +24,7 @@ from tests.integration.project.reader import Reader, open_reader
 from tests.integration.project.roles import current_grants, drop_roles
 from tests.integration.runners.gateways import Engine, connected, gateway, pair
 from tests.postgres_servers import Psql
+from tests.pruning import pruner_of
 
 pytestmark = pytest.mark.ci
 
@@ -105,7 +104,7 @@ async def test_the_grants_are_enough_for_housekeeping_and_counts(granted, migrat
         add(conn)
         conn.execute("SELECT rota.enqueue('mail')")
         try:
-            assert await Pruner(Store(worker), [], keep_s=1, keep_failed_s=1, random=Random(1)).prune() == 30
+            assert await pruner_of(Store(worker), 1).prune() == 30
             await Store(worker).close_batches()
             await Store(worker).report_housekeeping("here:1:aa", "{}")
             assert await run_checks(reader, Settings())

@@ -1,13 +1,11 @@
 """Retention deletes the rows of a large job in parts, and nothing finds half of a job meanwhile."""
 
-from random import Random
-
 import psycopg
 import pytest
 
 import rota
 from rota.queue.history.retention import Rule
-from rota.worker.io.pruner import Pruner
+from tests.pruning import pruner_of
 
 ROWS = 50
 TABLES = ("stream_items", "job_logs", "tries", "messages", "rejected_values", "dependencies", "steps")
@@ -94,7 +92,7 @@ async def test_any_other_deletion_leaves_nothing(app, conn):
 
 async def test_a_job_that_is_restored_keeps_its_rows(app, conn):
     conn.execute("INSERT INTO rota.deleted_jobs SELECT id FROM rota.jobs WHERE kind = 'kept'")
-    await Pruner(await app._store(), [], keep_s=86_400, keep_failed_s=86_400, random=Random(1)).prune()
+    await pruner_of(await app._store(), 86_400).prune()
     assert_only_the_kept_job_is_left(conn)
 
 
@@ -107,5 +105,5 @@ async def test_a_round_finishes_although_no_statement_can_delete_a_whole_job(app
         END $$;
         CREATE TRIGGER time_out AFTER DELETE ON rota.stream_items REFERENCING OLD TABLE AS deleted
         FOR EACH STATEMENT EXECUTE FUNCTION time_out()""")
-    assert await Pruner(await app._store(), [], keep_s=86_400, keep_failed_s=86_400, random=Random(1)).prune() == 2
+    assert await pruner_of(await app._store(), 86_400).prune() == 2
     assert_only_the_kept_job_is_left(conn)

@@ -4,7 +4,6 @@ import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator
 from datetime import timedelta
-from random import Random
 
 import psycopg
 import pytest
@@ -13,8 +12,8 @@ from rota.io.postgres.database import Database, Target, statement
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.history.retention import SCAN_ROWS
 from rota.queue.io.store import Store
-from rota.worker.io.pruner import Pruner
 from tests.postgres_servers import Server
+from tests.pruning import pruner_of
 
 pytestmark = pytest.mark.ci
 
@@ -89,7 +88,7 @@ async def test_few_pages_are_read(aged: Database, query: str) -> None:
 async def test_kind_with_a_short_retention_is_pruned_from_every_chunk(migrated_dsn: str, apart_s: float) -> None:
     database = Database(Target(migrated_dsn), size=1)
     kinds = [KindSettings(name="brief", keep_s=60, keep_failed_s=60)]
-    pruner = Pruner(Store(database), kinds, keep_s=604_800, keep_failed_s=604_800, random=Random(1))
+    pruner = pruner_of(Store(database), 604_800, kinds)
     with psycopg.connect(migrated_dsn, autocommit=True) as conn:
         add(conn, days_ago=1, apart_s=apart_s)
         try:

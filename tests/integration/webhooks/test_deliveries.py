@@ -17,7 +17,7 @@ EMIT_MANY = "SELECT count(rota.emit_event($1, jsonb_build_object('n', n))) FROM 
 
 
 async def keep_house(app, keep_s=3600):
-    await housekeeping.Housekeeping(Statements(await app._database(), SQL), keep_s=keep_s).run()
+    await housekeeping.Housekeeping(Statements(await app._database(), SQL)).run(keep_s=keep_s)
 
 
 @pytest.mark.ci
@@ -279,9 +279,9 @@ async def test_deliveries_whose_jobs_were_cancelled_fail_and_can_be_replayed_by_
     for delivery in deliveries.items[:4]:
         await app.cancel(delivery.job_id)
     assert (await app.webhooks.delivery(deliveries[0])).state == "failed"
-    rounds = housekeeping.Housekeeping(Statements(await app._database(), SQL), keep_s=3600)
+    rounds = housekeeping.Housekeeping(Statements(await app._database(), SQL))
     for _ in range(3):
-        await rounds.run()
+        await rounds.run(keep_s=3600)
     assert await app.webhooks.counts(target) == {"pending": 1, "failed": 4, "held": 0}
     assert await app.webhooks.replay_all(target, since=datetime.now(UTC) + timedelta(days=1)) == 0
     since, until = deliveries[2].created_at, deliveries[0].created_at

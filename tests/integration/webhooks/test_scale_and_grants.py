@@ -94,7 +94,7 @@ async def test_the_documented_grants_are_enough_to_emit_and_deliver(app, role_ds
         await drained(app)
         await reach(app, bad, "held")
         await reach(app, alerts, "delivered")
-        await Housekeeping(Statements(await worker_app._database(), SQL), keep_s=0).run()
+        await Housekeeping(Statements(await worker_app._database(), SQL)).run(keep_s=0)
     assert await sql(app, "SELECT type FROM rota.webhook_emitted_events") == [("ping",)]
 
 
@@ -108,5 +108,5 @@ async def test_a_worker_without_the_grants_for_webhooks_runs_its_other_jobs(app,
         async with working(worker_app):
             await eventually(lambda: sql(app, "SELECT 1 FROM rota.servers WHERE kinds ? 'rota.webhook'"))
             assert await app.result(await app.enqueue("greet"), timeout_s=60) == "hello"
-        await Housekeeping(Statements(await worker_app._database(), SQL), keep_s=0).run()
+        await Housekeeping(Statements(await worker_app._database(), SQL)).run(keep_s=0)
     assert not receiver.requests

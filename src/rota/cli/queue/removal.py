@@ -106,8 +106,8 @@ def delete(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """Delete jobs that are not running, with their tries and logs. This cannot be undone.
 
-    With a filter instead of ids, this counts the matching jobs and asks for confirmation. Queued jobs match too, unless
-    --state leaves them out. The next run of a schedule in the code matches only if --task names it.
+    With a filter instead of ids, this counts the matching jobs and asks for confirmation. With --older, queued jobs
+    match only if --state names them. The next run of a schedule in the code matches only if --task names it.
     """
     job_filter = filters.parse_filter(
         kinds=kind,

@@ -47,7 +47,7 @@ _PRIVILEGES: Final = {
             servers waiting passes pauses queue_pauses paused_jobs starts lease_generations limit_overrides key_holds
             steps step_generations pending_signals dependencies streams stream_items
             messages mailboxes pending_messages rejected_values standby_enqueues machine_failures failing_machines
-            webhook_targets webhook_secrets webhook_headers
+            retention_periods webhook_targets webhook_secrets webhook_headers
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
         "SELECT ON": f"jobs deleted_dependents declared_kinds connected_runners session_callers {_SUMMARIES}",
@@ -68,7 +68,7 @@ _PRIVILEGES: Final = {
     Use.GATEWAY: {
         _WRITE: """open_jobs ended_jobs gateways runner_jobs runner_sessions runner_rejections usage_records
             runner_devices runner_nonces pairing_codes pool_credentials runner_audit disabled_organisations
-            runner_connections machine_failures failing_machines""",
+            runner_connections machine_failures failing_machines retention_periods""",
         "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners session_callers steps",
         _CALL: "wake_session_callers has_timed_out",
     },

@@ -96,6 +96,9 @@ class BulkAction:
 def selection(action: Action, wanted: SearchFilter, *, actor: Actor, as_of: datetime) -> SearchFilter | None:
     """Narrows a filter to the jobs that the action applies to and the actor may change. None selects no job."""
     states = tuple(state for state in APPLIES_TO[action] if not wanted.states or state in wanted.states)
+    if action is Action.DELETE and wanted.until is not None and not wanted.states and wanted.due is None:
+        # A job that was enqueued long ago may be a reminder for next month.
+        states = tuple(state for state in states if state is not State.QUEUED)
     if not states or (actor.tenant is not None and wanted.tenant not in (None, actor.tenant)):
         return None
     if action is Action.RUN_NOW and wanted.due:

@@ -1,32 +1,26 @@
 """Retention: how long ended jobs are kept, by kind and by whether they failed.
 
-Each application stores the retention of its own kinds, and every worker applies the rules of all applications, so that
-none deletes what another wants to keep. Pruning resumes each rule where it last stopped, to avoid scanning the deleted
-range again.
+Every worker applies the periods that `rota.queue.history.periods` has stored for all kinds.
+Pruning resumes each rule where it last stopped, to avoid scanning the deleted range again.
 """
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Final
 
 from msgspec import Struct
 
+from rota.queue.history.periods import WHOLE_DATABASE
+
 SCAN_ROWS: Final = 20_000
 """Roughly the most ended jobs that one statement scans. A kind with a short retention is mixed among all others."""
 
 
-class Keep(Struct, frozen=True):
-    """The retention of a kind's ended jobs and of its failed jobs, in seconds. None uses the app's setting."""
-
-    kind: str
-    keep_s: float | None = None
-    keep_failed_s: float | None = None
-
-
 class Rule(Struct, frozen=True):
-    """The jobs that one statement deletes: of `kind`, or of all kinds but `others`; either failed or not failed."""
+    """The jobs that one statement deletes: of `kinds`, or of all kinds but `others`; either failed or not."""
 
-    kind: str | None
+    kinds: tuple[str, ...] | None
     failed: bool
     keep_s: float
     others: tuple[str, ...] = ()
@@ -46,23 +40,30 @@ class Pruned(Struct, frozen=True):
     more: bool
 
 
-def rules(keeps: Iterable[Keep], *, keep_s: float, keep_failed_s: float, spared: Iterable[str] = ()) -> list[Rule]:
-    """Returns the pruning rules. The result is deterministic, and no job matches more than one rule.
+def rules(periods: Mapping[tuple[str, str], float], *, declared: Iterable[str] = ()) -> list[Rule]:
+    """Returns the pruning rules, one for each distinct period. No job matches more than one.
 
     Args:
-        keeps: The kinds that have their own retention, each listed once.
-        keep_s: The default retention.
-        keep_failed_s: The default retention of failed jobs. They are kept at least as long as other jobs.
-        spared: The kinds to which those defaults do not apply.
+        periods: The stored periods, by setting and kind.
+        declared: The kinds of all workers. One without a period is spared, because its worker has yet to store that.
     """
-    own = sorted(keeps, key=lambda keep: keep.kind)
-    kinds = tuple(sorted({*spared, *(keep.kind for keep in own)}))
-    found = [
-        Rule(None, False, keep_s, kinds),
-        Rule(None, True, max(keep_s, keep_failed_s), kinds),
-    ]
-    for keep in own:
-        kept_s = keep_s if keep.keep_s is None else keep.keep_s
-        failed_s = keep_failed_s if keep.keep_failed_s is None else keep.keep_failed_s
-        found += [Rule(keep.kind, False, kept_s), Rule(keep.kind, True, max(kept_s, failed_s))]
+    kinds = sorted({*declared, *(kind for _, kind in periods)} - {WHOLE_DATABASE})
+    found = []
+    for failed in (False, True):
+        usual_s = _keep_s(periods, WHOLE_DATABASE, failed=failed)
+        groups: defaultdict[float | None, list[str]] = defaultdict(list)
+        for kind in kinds:
+            groups[_keep_s(periods, kind, failed=failed)].append(kind)
+        groups.pop(usual_s, None)
+        if usual_s is not None:
+            found.append(Rule(None, failed, usual_s, tuple(sorted(kind for one in groups.values() for kind in one))))
+        found += [Rule(tuple(group), failed, keep_s) for keep_s, group in groups.items() if keep_s is not None]
     return found
+
+
+def _keep_s(periods: Mapping[tuple[str, str], float], kind: str, *, failed: bool) -> float | None:
+    """Failed jobs are kept at least as long as the others."""
+    keep_s, failed_s = periods.get(("keep_days", kind)), periods.get(("keep_failed_days", kind))
+    if not failed:
+        return keep_s
+    return None if keep_s is None or failed_s is None else max(keep_s, failed_s)

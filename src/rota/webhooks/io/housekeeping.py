@@ -16,23 +16,24 @@ CHUNK: Final = 5000
 """The most deliveries that one statement deletes or checks, which takes some tens of milliseconds."""
 
 
-def expiring(*, enabled: bool | None, keep_s: float) -> dict[DeliveryState, float]:
+def expiring(*, enabled: bool | None, keep_s: float | None) -> dict[DeliveryState, float]:
     """Returns the retention of a target's deliveries by state. `enabled` is None for a target that was removed."""
     if enabled is None:
         return dict.fromkeys(DeliveryState, 0.0)
+    if keep_s is None:
+        return {}
     return {DeliveryState.DELIVERED: keep_s} | ({DeliveryState.FAILED: keep_s} if enabled else {})
 
 
 class Housekeeping:
     """The housekeeping of one worker. Any number of workers may run it."""
 
-    def __init__(self, sql: Statements, *, keep_s: float) -> None:
+    def __init__(self, sql: Statements) -> None:
         self._sql = sql
-        self._keep_s = keep_s
         self._checked_to = (FIRST_ID, FIRST_ID)
         """The target and the pending delivery after which the next round continues to check."""
 
-    async def run(self, is_late: Callable[[], bool] = lambda: False) -> None:
+    async def run(self, is_late: Callable[[], bool] = lambda: False, *, keep_s: float | None) -> None:
         """Runs one round. It deletes all that has expired, and checks one chunk of the pending deliveries."""
         if not (await self._sql.fetch("may_prune.sql"))[0]["allowed"]:
             return
@@ -42,11 +43,12 @@ class Housekeeping:
             after = targets[-1]["id"]
             checks = checks and await self._settle([target["id"] for target in targets])
             rules = [
-                (target["id"], state, keep_s)
+                (target["id"], state, state_s)
                 for target in targets
-                for state, keep_s in expiring(enabled=target["enabled"], keep_s=self._keep_s).items()
+                for state, state_s in expiring(enabled=target["enabled"], keep_s=keep_s).items()
             ]
-            await chunks.delete(partial(self._prune, rules))
+            if rules:
+                await chunks.delete(partial(self._prune, rules))
         if checks:
             self._checked_to = (FIRST_ID, FIRST_ID)
 

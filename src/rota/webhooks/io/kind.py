@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import importlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import fields
 from typing import Final
 
@@ -66,9 +66,11 @@ class WebhookKind:
         """Claims at most `free` deliveries."""
         return [] if self._deliverer is None else await self._deliverer.claim(free)
 
-    async def maintain(self, database: Database, backoff: Backoff) -> None:
+    async def maintain(
+        self, database: Database, keep_s: Callable[[], Awaitable[float | None]], backoff: Backoff
+    ) -> None:
         """Runs the housekeeping until cancelled."""
-        housekeeping = self._housekeeping(database)
+        housekeeping = Housekeeping(Statements(database, SQL))
         while True:
             jitter = 0.5 + backoff.random.random()
             if self._started.is_set():
@@ -76,15 +78,14 @@ class WebhookKind:
             else:
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(self._started.wait(), DORMANT_HOUSEKEEPING_S * jitter)
-            await housekeeping.run()
+            await housekeeping.run(keep_s=await keep_s())
             backoff.reset()
 
-    async def prune(self, database: Database, is_late: Callable[[], bool]) -> None:
+    async def prune(
+        self, database: Database, keep_s: Callable[[], Awaitable[float | None]], is_late: Callable[[], bool]
+    ) -> None:
         """Runs one round of the housekeeping."""
-        await self._housekeeping(database).run(is_late)
-
-    def _housekeeping(self, database: Database) -> Housekeeping:
-        return Housekeeping(Statements(database, SQL), keep_s=self._settings.webhook_keep_days * 86_400)
+        await Housekeeping(Statements(database, SQL)).run(is_late, keep_s=await keep_s())
 
     async def failing_targets(self, database: Database, *, backoffs_max: int, wait_s_max: float) -> list[str]:
         """Returns the targets that are backing off beyond one of these limits. A dormant kind knows none."""

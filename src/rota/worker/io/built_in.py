@@ -13,6 +13,9 @@ from rota.model.ids import Holder
 from rota.queue.job import ClaimedJob
 from rota.worker.handlers.handler import Handler
 
+KeepS = Callable[[], Awaitable[float | None]]
+"""Returns the stored retention of the kind's own rows, or None if they may not be deleted yet."""
+
 
 class BuiltIn(Protocol):
     """A kind that decides itself which of its jobs to claim. The worker runs and completes them like any other."""
@@ -30,11 +33,11 @@ class BuiltIn(Protocol):
         """Claims at most `free` jobs."""
         ...
 
-    def maintain(self, database: Database, backoff: Backoff) -> Awaitable[None]:
+    def maintain(self, database: Database, keep_s: KeepS, backoff: Backoff) -> Awaitable[None]:
         """Does the kind's housekeeping until cancelled. It also runs while the kind is dormant."""
         ...
 
-    def prune(self, database: Database, is_late: Callable[[], bool]) -> Awaitable[None]:
+    def prune(self, database: Database, keep_s: KeepS, is_late: Callable[[], bool]) -> Awaitable[None]:
         """Runs one round of that housekeeping."""
         ...
 

@@ -46,12 +46,15 @@ from rota.io.process.system.system_check import log_missing_features
 from rota.model.ids import Holder, JobId, new_holder
 from rota.model.lease import Lease
 from rota.queue.conditions import ALL_QUEUES, Served
+from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.declarations.queues import ALL_ROLES
 from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.servers import Server
+from rota.queue.history.periods import Wish
 from rota.queue.history.tries import TryEnd
+from rota.queue.io.periods import StoredPeriods
 from rota.queue.io.store import Store
 from rota.queue.job import Finish
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -73,7 +76,7 @@ from rota.worker.claiming.io.muting_loop import MutingLoop
 from rota.worker.claiming.offers import read_notification
 from rota.worker.claiming.planner import Planner
 from rota.worker.handlers.handler import PREFORK, Handler
-from rota.worker.io.built_in import BuiltIn
+from rota.worker.io.built_in import BuiltIn, KeepS
 from rota.worker.io.burst_loop import BurstLoop
 from rota.worker.io.burst_retention import BurstRetention, Round
 from rota.worker.io.children.process_pool import ChildOptions
@@ -100,7 +103,7 @@ from rota.worker.io.leases.table import LockedLeaseTable
 from rota.worker.io.overrides import LimitOverrides
 from rota.worker.io.pending_completions import PendingCompletions
 from rota.worker.io.poll_loop import PollLoop
-from rota.worker.io.pruner import Pruner
+from rota.worker.io.pruner import WORKER_PERIODS, Pruner, wishes_of
 from rota.worker.io.recycler import counting_runs, resident_bytes
 from rota.worker.io.registration import Registration
 from rota.worker.io.tasks import BackgroundTasks, supervised
@@ -142,8 +145,10 @@ class WorkerOptions:
 
     poll_s: float = 1.0
     stop_grace_s: float = shutdown.DEFAULT_GRACE_S
-    keep_s: float = 7 * 86_400.0
-    keep_failed_s: float = 7 * 86_400.0
+    periods_s: Mapping[str, float | None] = field(default_factory=lambda: dict.fromkeys(WORKER_PERIODS))
+    """The retention settings in seconds, or None for those that are not set."""
+    all_kinds: tuple[KindSettings, ...] = ()
+    """All of the application's kinds, for their retention."""
     job_pool_size: int = 6
     cancel_grace_s: float = 10.0
     ends_process: bool = False
@@ -457,13 +462,13 @@ class Worker:
         """Sets whether the worker stops when nothing that it could run is due or running. Call it before `run`."""
         self._registration.is_burst = is_burst
 
-    async def _end_burst(self, pruner: Pruner) -> None:
+    async def _end_burst(self, pruner: Pruner, webhook_keep_s: KeepS) -> None:
         def is_busy() -> bool:
             return bool(len(self._executor)) or not self._slots.open
 
-        rounds: list[Round] = [pruner.prune_in_burst]
+        rounds: list[Round] = [pruner.prune]
         if self._built_in is not None:
-            rounds.append(partial(self._built_in.prune, self._database))
+            rounds.append(partial(self._built_in.prune, self._database, webhook_keep_s))
         retention = BurstRetention(rounds)
         self._background.start(retention.run())
         loop = BurstLoop(
@@ -613,14 +618,9 @@ class Worker:
     async def _work(self, waits: WaitReporter) -> None:
         completer_task = asyncio.create_task(self._completer.run())
         failures = HousekeepingFailures()
-        pruner = Pruner(
-            self._store,
-            [handler.kind for handler in self._handlers.values()],
-            keep_s=self._options.keep_s,
-            keep_failed_s=self._options.keep_failed_s,
-            random=self._random,
-            failures=failures,
-        )
+        periods = StoredPeriods(self._database, self._wished_periods, is_worker=True)
+        pruner = Pruner(self._store, periods, random=self._random, failures=failures)
+        webhook_keep_s = partial(periods.keep_s, "webhook_keep_days")
         close_batches = failures.watching("closing batches", self._poll_loop.close_batches)
         schedules = failures.watching("enqueueing scheduled runs", self._poll_loop.schedules.run)
         claim_task = asyncio.create_task(self._supervised("claim", self._claim_loop.run))
@@ -632,6 +632,7 @@ class Worker:
             asyncio.create_task(self._supervised("idle runs", self._executor.idle_runs.watch)),
             asyncio.create_task(self._supervised("look-ahead", self._executor.runner_waits.search)),
             asyncio.create_task(self._supervised("on_failure", self._failure_handlers.run)),
+            asyncio.create_task(self._supervised("periods", lambda backoff: periods.confirm(backoff.reset))),
             asyncio.create_task(self._supervised("prune", failures.watching("retention", pruner.run))),
             asyncio.create_task(self._supervised("batches", close_batches)),
             asyncio.create_task(self._supervised("pauses", self._poll_loop.set_aside_paused)),
@@ -654,7 +655,9 @@ class Worker:
             log.warning("the worker gets no notifications behind its pooler", advice=LISTEN_ADVICE)
         if (built_in := self._built_in) is not None:
             loops.append(asyncio.create_task(self._supervised("webhooks", lambda _: self._add_built_in(built_in))))
-            maintain = failures.watching("webhook retention", partial(built_in.maintain, self._database))
+            maintain = failures.watching(
+                "webhook retention", partial(built_in.maintain, self._database, webhook_keep_s)
+            )
             loops.append(asyncio.create_task(self._supervised("prune webhooks", maintain)))
         if self._journals is not None:
             delete_journals = partial(self._journals.run, self._database, self.holder, failures=failures)
@@ -663,7 +666,7 @@ class Worker:
         if self._recorder is not None:
             loops.append(asyncio.create_task(self._recorder.run(MonitorQueries(self._database).clock_ahead_s)))
         if self._registration.is_burst:
-            loops.append(asyncio.create_task(self._end_burst(pruner)))
+            loops.append(asyncio.create_task(self._end_burst(pruner, webhook_keep_s)))
         log_missing_features()
         self._background.start(self._check_connections())
         log.info("worker started", holder=self.holder, kinds=len(self._handlers), database=self._target.shown)
@@ -685,6 +688,15 @@ class Worker:
                 await self._built_in.stop()
             if self._journals is not None:
                 await self._journals.stop(self._database, self.holder)
+
+    def _wished_periods(self) -> list[Wish]:
+        served = {name: kind for name, kind in self._slots.kinds.items() if kind.limit and name != WEBHOOK_KIND}
+        return wishes_of(
+            self._options.periods_s,
+            served=list(served.values()),
+            others=[kind for kind in self._options.all_kinds if kind.name not in served],
+            is_burst=self._registration.is_burst,
+        )
 
     async def _add_built_in(self, built_in: BuiltIn) -> None:
         """Waits for the first webhook delivery, and then makes the deliveries one of this worker's kinds."""

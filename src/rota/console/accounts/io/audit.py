@@ -8,9 +8,11 @@ from rota.console.access import User
 from rota.console.accounts.audit import AuditPage, Entry, clean_details, storable
 from rota.console.accounts.io.statements import statements
 from rota.console.accounts.records import Identity
-from rota.formats.units import DAY_S
 from rota.io.postgres.database import Database
+from rota.queue.history.periods import given_s, wish
+from rota.queue.io.periods import StoredPeriods
 
+SETTING: Final = "console_audit_days"
 ID_MAX: Final = 2**63 - 1
 PRUNE_BATCH: Final = 100
 """How many expired entries each new one deletes, so that no background task is needed."""
@@ -18,17 +20,23 @@ SEARCH_ENTRIES_MAX: Final = 10_000
 """How many entries one search looks at, which keeps it fast in a log of any size."""
 
 
+def audit_periods(database: Database, keep_days: float, *, may_shorten: bool = False) -> StoredPeriods:
+    """Returns the stored retention of the audit log, for a process with this setting."""
+    return StoredPeriods(database, lambda: [wish(SETTING, given_s(keep_days), may_shorten=may_shorten)])
+
+
 class AuditLog:
     """Records who did what, and when.
 
     Args:
         database: The database.
-        keep_days: The retention. Without it, nothing is deleted.
+        keep_days: The setting `console_audit_days`. A longer stored period applies instead. Without it, nothing is
+            deleted.
     """
 
     def __init__(self, database: Database, *, keep_days: float | None = None) -> None:
         self._sql = statements(database)
-        self._keep_s = None if keep_days is None else keep_days * DAY_S
+        self._periods = None if keep_days is None else audit_periods(database, keep_days)
 
     async def record(
         self, user: User, action: str, *, details: Mapping[str, Any], outcome: str, address: str | None
@@ -43,7 +51,7 @@ class AuditLog:
             outcome=storable(outcome),
             address=address and storable(address),
             details=json.dumps(clean_details(details)),
-            keep_s=self._keep_s,
+            keep_s=None if self._periods is None else await self._periods.keep_s(SETTING),
             prune_max=PRUNE_BATCH,
         )
 

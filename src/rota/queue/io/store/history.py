@@ -6,7 +6,7 @@ from datetime import datetime
 from rota.io.postgres.database import Connection
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease
-from rota.queue.history.retention import SCAN_ROWS, Keep, Pruned, Rule
+from rota.queue.history.retention import SCAN_ROWS, Pruned, Rule
 from rota.queue.history.tries import (
     LOG_LINES_KEPT,
     LOG_LINES_MAX,
@@ -22,23 +22,6 @@ from rota.queue.io.store.part import StorePart
 
 class History(StorePart):
     """A part of `Store`."""
-
-    async def keep(self, rules: Sequence[Keep]) -> list[Keep]:
-        """Stores the retention periods of an application's kinds, where they differ from the settings.
-
-        Args:
-            rules: One rule for each kind of the application.
-
-        Returns:
-            The stored rules of all applications.
-        """
-        rows = await self._sql.fetch(
-            "keep.sql",
-            [rule.kind for rule in rules],
-            [rule.keep_s for rule in rules],
-            [rule.keep_failed_s for rule in rules],
-        )
-        return [Keep(row["kind"], row["keep_s"], row["keep_failed_s"]) for row in rows]
 
     async def prune(
         self,
@@ -64,7 +47,7 @@ class History(StorePart):
             The number deleted, and a time `before`. If the number is below `limit`, all that ended earlier are gone.
         """
         (row,) = await self._sql.fetch(
-            "prune.sql", rule.kind, list(rule.others), rule.failed, rule.keep_s, since, limit, now, look_at, rows_max
+            "prune.sql", rule.kinds, list(rule.others), rule.failed, rule.keep_s, since, limit, now, look_at, rows_max
         )
         return Pruned(**row)
 

@@ -28,6 +28,7 @@ from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import STANDBY, Database, Target
 from rota.io.postgres.listener import Listener
 from rota.io.postgres.migrate import complete_grants
+from rota.queue.history.periods import CONFIRM_EVERY_S, given_s
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.machine import Gateway
@@ -192,13 +193,14 @@ class Replica:
         pace = self._pace
         retention = Retention(
             self._database,
-            keep_s=settings.keep_days * DAY_S,
-            keep_failed_s=settings.keep_failed_days * DAY_S,
-            audit_s=settings.gateway_audit_days * DAY_S,
+            keep_s=given_s(settings.keep_days),
+            keep_failed_s=given_s(settings.keep_failed_days),
+            audit_s=given_s(settings.gateway_audit_days),
         )
         self._tasks = [
             asyncio.create_task(self._every(pace.poll_s, self._poll, soon=self._poll_now)),
             asyncio.create_task(self._every(pace.reap_s, self._reap, task="settling runner jobs")),
+            asyncio.create_task(self._every(CONFIRM_EVERY_S, retention.confirm_periods)),
             asyncio.create_task(self._every(pace.tidy_s, retention.remove, task="runner retention")),
             asyncio.create_task(self._failures.report(partial(retention.report_failures, self._rules.instance))),
             asyncio.create_task(self._sweep_journals()),

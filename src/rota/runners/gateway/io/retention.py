@@ -11,6 +11,8 @@ from typing import Final
 from rota.io.clock import lease_clock
 from rota.io.postgres.chunks import Chunks
 from rota.io.postgres.database import Database
+from rota.queue.history.periods import WHOLE_DATABASE, wish
+from rota.queue.io.periods import StoredPeriods
 from rota.runners.gateway.io.tables import GatewayTables
 
 NONCE_S: Final = 600.0
@@ -21,7 +23,7 @@ FACTS_EVERY_S: Final = 3600.0
 
 
 class Retention(GatewayTables):
-    """Deletes rows whose retention has passed.
+    """Deletes rows whose stored retention has passed. It stores the gateway's own periods, of which None is not set.
 
     Args:
         database: The database.
@@ -30,12 +32,18 @@ class Retention(GatewayTables):
         audit_s: How long audit events are kept.
     """
 
-    def __init__(self, database: Database, *, keep_s: float, keep_failed_s: float, audit_s: float) -> None:
+    def __init__(
+        self, database: Database, *, keep_s: float | None, keep_failed_s: float | None, audit_s: float | None
+    ) -> None:
         super().__init__(database)
-        self._keep_s = keep_s
-        self._keep_failed_s = keep_failed_s
-        self._audit_s = audit_s
+        given = {"keep_days": keep_s, "keep_failed_days": keep_failed_s, "gateway_audit_days": audit_s}
+        wishes = [wish(setting, given_s, may_shorten=True) for setting, given_s in given.items()]
+        self._periods = StoredPeriods(database, lambda: wishes)
         self._facts_at = 0.0
+
+    async def confirm_periods(self) -> None:
+        """Stores or confirms the gateway's periods."""
+        await self._periods.sync()
 
     async def remove(self, *, batch: int = BATCH) -> None:
         """Deletes everything that is due. Raises `DatabaseAway` if the database is unavailable."""
@@ -55,7 +63,9 @@ class Retention(GatewayTables):
 
     async def prune_jobs(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
         """Deletes up to `limit` ended runner jobs and returns their number."""
-        return await self._removed("prune_jobs.sql", self._keep_s, self._keep_failed_s, limit, now)
+        periods = await self._periods.sync()
+        keep_s, failed_s = (periods.get((setting, WHOLE_DATABASE)) for setting in ("keep_days", "keep_failed_days"))
+        return await self._removed("prune_jobs.sql", keep_s, failed_s, limit, now)
 
     async def prune_facts(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
         """Deletes the runner rows of up to `limit` jobs that workers have pruned, and returns their number."""
@@ -63,7 +73,7 @@ class Retention(GatewayTables):
 
     async def prune_audit(self, *, limit: int = BATCH, now: datetime | None = None) -> int:
         """Deletes up to `limit` old audit events and returns their number."""
-        return await self._removed("prune_audit.sql", self._audit_s, limit, now)
+        return await self._removed("prune_audit.sql", await self._periods.keep_s("gateway_audit_days"), limit, now)
 
     async def report_failures(self, instance: str, failures: str) -> None:
         """Stores the housekeeping tasks that keep failing in a gateway, given as JSON."""

@@ -1,5 +1,5 @@
 -- Deletes a batch of audit events whose retention has passed, oldest first.
--- Parameters: $1 retention in seconds float8, $2 limit integer, $3 now timestamptz or null.
+-- Parameters: $1 retention in seconds float8 (null: keep all), $2 limit integer, $3 now timestamptz or null.
 -- Rows: one: removed (the number of deleted events).
 -- Locks: the deleted rows.
 -- Index: runner_audit_pkey, which is in time order.

@@ -1,0 +1,80 @@
+"""Stores the retention periods of a process, and reads those that apply. `rota.queue.history.periods` decides."""
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Iterator
+from datetime import datetime
+from typing import Any
+
+from msgspec.structs import astuple, replace
+
+from rota.formats.units import DAY_S
+from rota.io.postgres.database import Database
+from rota.queue.history import periods
+from rota.queue.history.periods import WHOLE_DATABASE, Origin, Period, Wish, changes, longest, wish
+from rota.queue.io.statements import queue_statements
+
+
+class StoredPeriods:
+    """The only source of the periods by which a process deletes data.
+
+    Args:
+        database: The database.
+        wishes: Returns the periods of this process.
+        is_worker: Whether it also stores those of the previous release's live workers, which cannot do so.
+    """
+
+    def __init__(self, database: Database, wishes: Callable[[], Iterable[Wish]], *, is_worker: bool = False) -> None:
+        self._sql = queue_statements(database)
+        self._wishes = wishes
+        self._is_worker = is_worker
+
+    async def sync(self, *, now: datetime | None = None) -> dict[tuple[str, str], float]:
+        """Stores this process's periods, and returns those that apply, in seconds by setting and kind."""
+        wishes = list(self._wishes())
+        if self._is_worker:
+            wishes += [one for row in await self._sql.fetch("previous_periods.sql") for one in _previous_wishes(row)]
+        stored, clock = await self._read()
+        written, deleted = changes(stored, wishes, now=now or clock)
+        if written:
+            await self._sql.fetch("put_periods.sql", *_columns(written))
+        if deleted:
+            settings, kinds, keeps_s, _, _, seen_at = _columns(deleted)
+            await self._sql.fetch("delete_periods.sql", settings, kinds, keeps_s, seen_at)
+        if written or deleted:
+            stored, _ = await self._read()
+        return longest(stored)
+
+    async def keep_s(self, setting: str) -> float | None:
+        """Like `sync`, for one period of the whole database. None means that nothing may be deleted yet."""
+        return (await self.sync()).get((setting, WHOLE_DATABASE))
+
+    async def confirm(self, on_success: Callable[[], None] = lambda: None) -> None:
+        """Stores this process's periods at once, and keeps confirming them unless all are defaults."""
+        while True:
+            await self.sync()
+            on_success()
+            if all(one.origin is Origin.DEFAULT for one in self._wishes()):
+                return
+            await asyncio.sleep(periods.CONFIRM_EVERY_S)
+
+    async def _read(self) -> tuple[list[Period], datetime]:
+        rows = await self._sql.fetch("periods.sql")
+        stored = [
+            Period(row["setting"], row["kind"], row["keep_s"], Origin(row["origin"]), row["since"], row["seen_at"])
+            for row in rows
+            if row["setting"] is not None
+        ]
+        return stored, rows[0]["now"]
+
+
+def _columns(rows: Collection[Period]) -> list[list[Any]]:
+    return [list(column) for column in zip(*map(astuple, rows), strict=True)]
+
+
+def _previous_wishes(row: Any) -> Iterator[Wish]:
+    task_periods = {"keep_days": row["keep_s"], "keep_failed_days": row["keep_failed_s"]}
+    if row["kind"] == WHOLE_DATABASE:
+        task_periods["webhook_keep_days"] = None
+    for setting, task_s in task_periods.items():
+        setting_s = None if row[setting] is None else row[setting] * DAY_S
+        yield replace(wish(setting, setting_s, kind=row["kind"], task_s=task_s), is_applied=True)
