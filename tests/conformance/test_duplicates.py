@@ -151,14 +151,6 @@ async def test_a_job_does_not_wait_for_a_duplicate_that_waits_for_it(queue, thro
     assert await run_all(queue) == ["old", "report", "new"]
 
 
-@pytest.mark.parametrize("way", ["success with a result", "failure"])
-async def test_a_tenant_cannot_read_the_outcome_of_another_tenants_duplicate(queue, way):
-    first = await add(queue, "old", REPLACE, tenant="acme")
-    await end(queue, await hand_over(queue, first, tenant="globex"), way)
-    row = await queue.row(first)
-    assert row.tenant is None and "Broken" not in row.last_error
-
-
 @pytest.mark.parametrize("key", [QUEUED, REPLACE])
 async def test_another_task_does_not_take_over(queue, key):
     lease = await start_only(queue, await add(queue, "first", key))

@@ -11,6 +11,11 @@ from tests.conformance.test_messages import abandon, receive, unread
 KEY = open_key("chat")
 
 
+async def holder_of(queue):
+    found = await queue.call("find", KEY)
+    return found and found.id
+
+
 async def enqueue_and_send(queue, *values, payload="{}", signal=None):
     """One transaction. Each value is its own idempotency key."""
     queue.advance(1)
@@ -37,7 +42,7 @@ async def successor(queue, lease, outcome=Outcome.DONE):
     """Ends a run, and claims the job that holds the key afterwards, if any."""
     queue.advance(1)
     await queue.finish_one(lease, outcome)
-    job_id = await queue.call("find", KEY)
+    job_id = await holder_of(queue)
     return job_id and await queue.claim_one(job_id)
 
 
@@ -77,7 +82,7 @@ async def test_a_successor_that_reads_nothing_has_none_itself(queue):
 
 async def test_spare_messages_start_no_job(queue):
     await enqueue_and_send(queue, "1", "2", signal="go")
-    lease = await queue.claim_one(await queue.call("find", KEY))
+    lease = await queue.claim_one(await holder_of(queue))
     await enqueue_and_send(queue)
     await enqueue_and_send(queue, "1")
     await send(queue, lease.job_id, "chat", "3")

@@ -210,11 +210,12 @@ async def test_a_key_finds_the_job_that_an_enqueue_would_return(queue):
     keys = [open_key("k"), queued_key("k"), forever_key("k"), throttle_key("k", window_s=60)]
 
     async def found():
-        return [await queue.call("find", key, now=queue.now) for key in keys]
+        jobs = [await queue.call("find", key, now=queue.now) for key in keys]
+        return [job and job.id for job in jobs]
 
     assert await found() == [None] * 4
     ids = [await queue.add(f"kind{number}", dedupe=key) for number, key in enumerate(keys)]
-    assert await found() == ids and await queue.call("find", replace_key("k")) == ids[1]
+    assert await found() == ids and (await queue.call("find", replace_key("k"))).id == ids[1]
     leases = [await queue.claim_one(job_id, kind=f"kind{number}") for number, job_id in enumerate(ids)]
     await write(queue, receive(leases[1], 1))
     await suspend(queue, leases.pop(1), "r1")

@@ -15,7 +15,6 @@ RULES = {
     "later": max,
     "earlier": min,
     "newer": lambda old, new: new,
-    "common": lambda old, new: None,
 }
 # The key makes the duplicate, and dependencies are not columns. test_after.py covers those.
 STORED = [option for option in OPTIONS if option.name not in ("dedupe", "after", "if_failed")]
@@ -47,7 +46,8 @@ async def add(queue, /, **options):
 
 @pytest.mark.parametrize("key", [rota.replace_key, rota.merge_key, rota.open_key])
 async def test_a_duplicate_changes_a_job_as_declared(queue, key):
-    for option in STORED:
+    # test_key_sharing.py covers tenants.
+    for option in (option for option in STORED if option.duplicate != "common"):
         for numbers in ((1, 2), (2, 1)):
             given = [sample(option, number, queue) for number in numbers]
             old, new = [await stored(queue, option, await add(queue, **one)) for one in given]

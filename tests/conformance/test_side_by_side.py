@@ -83,7 +83,7 @@ new_jobs = st.builds(
     run_after=st.sampled_from([None, None, START - timedelta(days=1), START + timedelta(seconds=60)]),
     delay_s=st.sampled_from([None, None, 0.0, 10.0]),
     max_tries=st.sampled_from([None, None, 1, 2]),
-)
+).map(lambda job: structs.replace(job, tenant={"x": None, "y": "org"}[job.dedupe.key]) if job.dedupe else job)
 asks = st.lists(
     st.builds(
         ClaimRequest,

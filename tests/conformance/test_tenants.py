@@ -1,9 +1,6 @@
-"""Jobs that tenants share through a key, and the pauses and limits of an inherited tenant."""
+"""The pauses and limits of an inherited tenant."""
 
-import json
-from collections import defaultdict
 from dataclasses import replace
-from random import Random
 from uuid import uuid4
 
 import pytest
@@ -11,55 +8,10 @@ from msgspec import structs
 
 import rota
 from rota.queue.conditions import Conditions
-from rota.queue.job import ClaimRequest, NewJob, OnDuplicate
+from rota.queue.job import ClaimRequest, NewJob
 from rota.queue.limits import Limits
 from rota.queue.new_job import inheriting
 from rota.queue.pause import PauseScope
-
-KEYS = [
-    rota.open_key,
-    rota.queued_key,
-    rota.forever_key,
-    rota.merge_key,
-    rota.replace_key,
-    lambda key: rota.debounce_key(key, wait_s=5),
-    lambda key: rota.throttle_key(key, window_s=60),
-]
-
-
-async def enqueue_somehow(queue, job, random):
-    match random.randrange(5):
-        case 0:
-            return (await queue.enqueue_many([NewJob("other"), job]))[1]
-        case 1:
-            return (await queue.enqueue_many([job, job]))[0]
-        case 2:
-            job = structs.replace(job, after=(await queue.add(),))
-        case 3:
-            job = structs.replace(job, conditions=Conditions(order_key="line"))
-    return await queue.enqueue(job)
-
-
-@pytest.mark.parametrize("seed", range(3))
-async def test_a_job_keeps_its_tenant_unless_it_is_shared(queue, seed):
-    random, sources = Random(seed), defaultdict(list)
-    for number in range(150):
-        tenant, kinds = random.choice(["a", "a", "b", None]), [KEYS[number // 3 % 7]] * 20 + KEYS
-        job = NewJob(
-            "work",
-            json.dumps([tenant]),
-            tenant=tenant,
-            dedupe=random.choice(kinds)(str(number // 3)),
-            _tenant_from=tenant and random.choice([None, uuid4()]),
-        )
-        sources[(await enqueue_somehow(queue, job, random)).id].append(job)
-    for job_id, (first, *later) in sources.items():
-        row, others = await queue.row(job_id), [job for job in later if job.tenant != first.tenant]
-        assert row.tenant is None or set(json.loads(row.payload)) == {row.tenant}
-        is_shared = any(
-            job.dedupe.twin is not OnDuplicate.KEEP or (job.tenant and first._tenant_from) for job in others
-        )
-        assert row.tenant == (None if is_shared else first.tenant), (first, later)
 
 
 async def test_a_job_with_an_inherited_tenant_is_stored_and_checked_like_any_other(queue):

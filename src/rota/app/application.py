@@ -25,6 +25,7 @@ from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.conditions import checked_hold
 from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
+from rota.queue.key_sharing import batch_with_tasks, id_for_tenant, other_task_problem, with_task, with_tasks
 from rota.queue.new_job import (
     NO_TENANT,
     JobOptions,
@@ -553,13 +554,14 @@ class App(Declarations):
 
         Raises:
             PayloadError: The payload cannot be stored, or does not match the task's type.
-            EnqueueError: Another argument is invalid, or a job in `after` does not exist.
+            EnqueueError: Another argument is invalid, a job in `after` does not exist, or the key is in use for
+                another tenant.
             SchemaError: Rota's schema is missing from the database.
             DatabaseError: There is no `conn`, and the database is unavailable (`DatabaseAway`) or cannot be used.
         """
         job = self.new(kind, payload, **options)
         backend, (job,) = self._prepare([job])
-        return await backend.enqueue(job, conn=conn)
+        return with_task(await backend.enqueue(job, conn=conn), job)
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
         """Adds many jobs atomically. This is much faster than adding them one by one, and raises the same errors.
@@ -574,7 +576,7 @@ class App(Declarations):
         if not jobs:
             return []
         backend, jobs = self._prepare(checked(jobs))
-        return await backend.enqueue_many(jobs, conn=conn)
+        return with_tasks(await backend.enqueue_many(jobs, conn=conn), jobs)
 
     async def enqueue_batch(
         self, jobs: Sequence[NewJob], *, then: Then | None = None, conn: Any = None
@@ -594,7 +596,7 @@ class App(Declarations):
             EnqueueError: The follow-up has `dedupe` or `after`. The errors of `enqueue` apply too.
         """
         backend, jobs, follow_up = self._prepare_batch(jobs, then)
-        return await backend.enqueue_batch(jobs, then=follow_up, conn=conn)
+        return batch_with_tasks(await backend.enqueue_batch(jobs, then=follow_up, conn=conn), jobs)
 
     @asynccontextmanager
     async def batch(self, *, then: Then | None = None, conn: Any = None) -> AsyncIterator[Batch]:
@@ -728,31 +730,35 @@ class App(Declarations):
         text = encode_message(name, value, key)
         return await self._sender.send(await self._recipient(job, conn), name, text, key, conn=conn)
 
-    async def find(self, key: Dedupe, *, conn: Any = None) -> Enqueued | None:
+    async def find(self, key: Dedupe, *, tenant: str | None = None, conn: Any = None) -> Enqueued | None:
         """Returns the job that holds a unique key, or None: `job = await app.find(rota.open_key("order-7"))`.
 
         That is the job which an enqueue with this key would return. With several databases, all are searched.
 
         Args:
             key: The job's `dedupe`.
+            tenant: Raises an error if the job has another tenant. In a job, the default is that job's tenant, and
+                `rota.NO_TENANT` accepts any.
             conn: Your own connection, as for `enqueue`. Only its database is searched, as its transaction sees it.
 
         Raises:
-            EnqueueError: The key is invalid.
+            EnqueueError: The key is invalid, or is in use for another tenant.
             SettingsError: Jobs of several databases hold the key. Select one with `on`.
             DatabaseError: A database is unavailable or cannot be used.
         """
         joined = self._joined(conn)
         backend = self._backend if joined is None else joined.backend()
-        job_id = await backend.find(key_of(key), conn=None)
-        return None if job_id is None else Enqueued(job_id, created=False)
+        found = await backend.find(key_of(key), conn=None)
+        if found is None:
+            return None
+        return Enqueued(id_for_tenant(found, key, _running_tenant() if tenant is None else tenant), created=False)
 
     async def _recipient(self, job: UUID | str | Enqueued | Dedupe, conn: Any) -> JobId:
         if not isinstance(job, Dedupe):
             return job_id_of(job)
-        if (job_id := await self._sender.find(key_of(job), conn=conn)) is None:
+        if (found := await self._sender.find(key_of(job), conn=conn)) is None:
             raise no_holder(job)
-        return job_id
+        return id_for_tenant(found, job, _running_tenant())
 
     async def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's `ctx.sleep` early, so that the job continues now. A sleep that has not begun is not affected.
@@ -829,12 +835,25 @@ class App(Declarations):
             JobCancelled: The job was cancelled.
             ResultTimeout: The job did not end in time. It is not cancelled.
             JobNotFound: No job has this ID.
+            EnqueueError: `job` is a duplicate whose key was held by a job of another task.
             RotaError: A task calls this without a timeout, and a unique key makes the job wait for that task.
             DatabaseError: The database cannot be used.
         """
+        if isinstance(job, Enqueued) and job._task is not None:
+            await self._check_task(job)
         if timeout_s != 0 and (running := CURRENT.get()):
             await self._record_wait(running.job.id, job_id_of(job), has_timeout=timeout_s is not None)
         return await self._backend.result(job_id_of(job), timeout_s=to_seconds(timeout_s))
+
+    async def _check_task(self, duplicate: Enqueued) -> None:
+        """Raises `EnqueueError` if the job that an enqueue has returned belongs to another task."""
+        if self._backend is self._router:
+            backend: Backend = await self._router.with_result(duplicate.id)
+        else:
+            backend = self._backend
+        answer = (await (await backend.asked()).results([duplicate.id])).get(duplicate.id)
+        if answer is not None and (problem := other_task_problem(duplicate, answer.kind)):
+            raise EnqueueError(problem)
 
     async def _record_wait(self, running: JobId, awaited: JobId, *, has_timeout: bool) -> None:
         # The wait itself outlasts an outage, and needs no privilege to write.
@@ -1046,6 +1065,11 @@ class App(Declarations):
         return new_worker(self, clients=self, ends_process=ends_process, metering=metering)
 
 
+def _running_tenant() -> str | None:
+    context = CURRENT.get()
+    return None if context is None else context.job.tenant
+
+
 def _of_app(name: str) -> Any:
     return property(lambda on_database: getattr(on_database._app, name))
 
@@ -1199,19 +1223,19 @@ class SyncApp:
         """Adds one job to the queue. See `App.enqueue`."""
         job = self._app.new(kind, payload, **options)
         backend, (job,) = self._app._prepare([job])
-        return backend.enqueue_sync(job, conn=conn)
+        return with_task(backend.enqueue_sync(job, conn=conn), job)
 
     def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
         """Adds many jobs atomically. See `App.enqueue_many`."""
         if not jobs:
             return []
         backend, jobs = self._app._prepare(checked(jobs))
-        return backend.enqueue_many_sync(jobs, conn=conn)
+        return with_tasks(backend.enqueue_many_sync(jobs, conn=conn), jobs)
 
     def enqueue_batch(self, jobs: Sequence[NewJob], *, then: Then | None = None, conn: Any = None) -> EnqueuedBatch:
         """Adds many jobs atomically as one batch. See `App.enqueue_batch`."""
         backend, jobs, follow_up = self._app._prepare_batch(jobs, then)
-        return backend.enqueue_batch_sync(jobs, then=follow_up, conn=conn)
+        return batch_with_tasks(backend.enqueue_batch_sync(jobs, then=follow_up, conn=conn), jobs)
 
     def signal(self, job: UUID | str | Enqueued | Dedupe, name: str, value: Any = True, *, conn: Any = None) -> bool:
         """Sends a signal to a job. See `App.signal`."""
@@ -1228,9 +1252,9 @@ class SyncApp:
     def _recipient(self, job: UUID | str | Enqueued | Dedupe, conn: Any) -> JobId:
         if not isinstance(job, Dedupe):
             return job_id_of(job)
-        if (job_id := self._app._sender.find_sync(key_of(job), conn=conn)) is None:
+        if (found := self._app._sender.find_sync(key_of(job), conn=conn)) is None:
             raise no_holder(job)
-        return job_id
+        return id_for_tenant(found, job, _running_tenant())
 
     def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's sleep early. See `App.wake`."""
@@ -1247,6 +1271,8 @@ class SyncApp:
             RotaError: An event loop is running in this thread, and the call would block it. The errors of
                 `App.result` apply too.
         """
+        if isinstance(job, Enqueued) and job._task is not None:
+            self._app._backend.wait_for(lambda: self._app._check_task(job))
         if timeout_s != 0 and (running := CURRENT.get()):
             self._app._backend.wait_for(
                 lambda: self._app._record_wait(running.job.id, job_id_of(job), has_timeout=timeout_s is not None)

@@ -44,8 +44,9 @@ class Option(NamedTuple):
         check: None if `build_job` converts it with a function of its own.
         inputs: Its attributes of the SQL type `new_job` that are not columns.
         duplicate: The value that a job has after a duplicate with a replace, merge or debounce key. `common` is none
-            if the two differ, and a debounce takes the new time instead of the `earlier` one. `newer` is the
-            duplicate's, if it has one. With `separate`, a duplicate whose value the job does not meet becomes a job
+            if the two differ, which `queue/key_sharing.py` must allow, and a debounce takes the new time instead of
+            the `earlier` one. `newer` is the duplicate's, if it has one.
+            With `separate`, a duplicate whose value the job does not meet becomes a job
             of its own, also with a queued key. Keys that drop a duplicate apply only `later`, and `common` to an
             inherited value.
         retry: What a manual retry of the ended job does with it.

@@ -257,7 +257,7 @@ _INSTEAD_OF: Final = {
 """The method of `App` for each attribute that the jobs of other queues have."""
 
 
-class Enqueued[ResultT = Any](Record, frozen=True, gc=False):
+class Enqueued[ResultT = Any](Record, frozen=True, gc=False, omit_defaults=True):
     """The result of enqueueing one job. For type checkers, `Enqueued[str]` is a job whose result is a `str`.
 
     Attributes:
@@ -267,6 +267,24 @@ class Enqueued[ResultT = Any](Record, frozen=True, gc=False):
 
     id: JobId
     created: bool
+    # For a duplicate, the task that the caller has enqueued. The existing job may belong to another.
+    _task: str | None = None
+
+    def keys(self) -> tuple[str, ...]:
+        """Returns the names of the public fields."""
+        return ("id", "created")
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Enqueued) and (self.id, self.created) == (other.id, other.created)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash((self.id, self.created))
+
+    def __repr__(self) -> str:
+        return f"Enqueued(id={self.id!r}, created={self.created})"
 
     if not TYPE_CHECKING:
         # Hidden from type checkers, which would otherwise accept every attribute.
@@ -274,6 +292,13 @@ class Enqueued[ResultT = Any](Record, frozen=True, gc=False):
             method = _INSTEAD_OF.get(name)
             advice = f": use app.sync.{method}(job), or `await app.{method}(job)`" if method else ""
             raise AttributeError(f"An enqueued job has no attribute {name!r}{advice}.")
+
+
+class FoundJob(Struct, frozen=True, gc=False):
+    """The job that holds a unique key."""
+
+    id: JobId
+    tenant: str | None
 
 
 class EnqueuedBatch(Record, frozen=True):

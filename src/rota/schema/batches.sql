@@ -31,16 +31,22 @@ BEGIN
     UPDATE :"schema".open_jobs AS o SET tenant = NULL
     FROM :"schema".dependencies AS d
     WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND NOT d.final
-      AND (d.result <> 'null' OR d.error IS NOT NULL AND NOT d.other_tenant)
+      AND (d.result <> 'null' AND d.kind = o.kind OR d.error IS NOT NULL AND NOT d.other_tenant)
       AND o.id BETWEEN d.job_id AND d.job_id AND o.tenant IS NOT NULL AND o.tenant IS DISTINCT FROM coalesce(
           (SELECT j.tenant FROM (:job_by_id(jobs, d.awaited_id)) AS j),
           (SELECT k.tenant FROM :"schema".key_outcome(d.awaited_id) AS k));
 
     WITH outcome AS MATERIALIZED (
-        SELECT d.job_id, d.state AS end_state, d.result, d.result_notes,
-               CASE WHEN d.other_tenant AND d.state <> 'done' AND NOT d.final
+        SELECT d.job_id, CASE WHEN is_dropped THEN 'cancelled' ELSE d.state END AS end_state,
+               CASE WHEN NOT is_dropped THEN d.result END AS result,
+               CASE WHEN NOT is_dropped THEN d.result_notes END AS result_notes,
+               CASE WHEN is_dropped THEN 'It did not run, because a job of another task held its key'
+                    WHEN d.other_tenant AND d.state <> 'done' AND NOT d.final
                     THEN 'Its duplicate, a job of another tenant, ended as ' || d.state ELSE d.error END AS error
-        FROM :"schema".dependencies AS d
+        FROM :"schema".dependencies AS d CROSS JOIN LATERAL (
+            -- The success of another task is not its own.
+            SELECT d.state = 'done' AND d.kind <> (SELECT o.kind FROM :"schema".open_jobs AS o WHERE o.id = d.job_id)
+        ) AS other(is_dropped)
         WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND d.state IS NOT NULL
     ), ended AS (
         DELETE FROM :"schema".open_jobs AS o USING outcome WHERE o.id BETWEEN outcome.job_id AND outcome.job_id

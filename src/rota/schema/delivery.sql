@@ -309,7 +309,9 @@ BEGIN
     IF NOT FOUND THEN
         RETURN;
     END IF;
-    IF successor IS NULL THEN
+    -- If the new holder has another tenant, the enqueue decides whether they may share it.
+    IF successor IS NULL OR EXISTS (SELECT FROM :"schema".open_jobs AS o
+                                    WHERE o.id = successor AND o.tenant IS DISTINCT FROM first.options ->> 'tenant') THEN
         BEGIN
             job := jsonb_populate_record(job, first.options - 'batch_id');
             job.after := (SELECT array_agg(id) FROM unnest(job.after) AS id WHERE :"schema".job_exists(id));

@@ -284,6 +284,35 @@ CREATE CONSTRAINT TRIGGER priority_requested AFTER INSERT ON :"schema".key_holds
     FOR EACH ROW WHEN (NEW.type = 'priority' AND current_setting('transaction_isolation') = 'read committed')
     EXECUTE FUNCTION :"schema".priority_requested();
 
+-- Raises the error for job `number` of an enqueue, whose key belongs to a job that its tenant cannot share. The users of
+-- that tenant can read the error, so it says nothing about the other job.
+CREATE FUNCTION :"schema".refuse_key(number bigint, key text, tenant text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
+        'rota: job %s of this enqueue has %s, but its key %s is in use for %s. Keys are global: put the tenant in the key, '
+        'or give every enqueue of shared work tenant=rota.NO_TENANT',
+        number, coalesce('the tenant ' || to_json(tenant), 'no tenant'), to_json(key),
+        CASE WHEN tenant IS NULL THEN 'a tenant' ELSE 'another tenant, or for none' END);
+END
+$$;
+
+-- Whether a duplicate may get the job of its forever or throttle key, which may have been deleted.
+CREATE FUNCTION :"schema".can_share_key(duplicate :"schema".new_job, payload jsonb) RETURNS boolean
+    LANGUAGE plpgsql SET enable_seqscan = off AS $$
+DECLARE
+    held record;
+BEGIN
+    IF duplicate.dedupe_scope = 'forever' THEN
+        SELECT f.has_owner, f.tenant, f.shared_call INTO held FROM :"schema".forever_keys AS f WHERE f.dedupe_key = duplicate.dedupe_key;
+    ELSE
+        SELECT t.has_owner, t.tenant, t.shared_call INTO held FROM :"schema".throttle_keys AS t WHERE t.dedupe_key = duplicate.dedupe_key;
+    END IF;
+    RETURN held.has_owner IS NOT TRUE OR held.tenant IS NOT DISTINCT FROM duplicate.tenant
+        OR (held.shared_call = :shared_call(duplicate, payload)) IS TRUE;
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".refuse_key, :"schema".can_share_key TO PUBLIC;
+
 -- Applies job `number` of an enqueue to the job that holds its key. The result is joined if that job stands in for it.
 -- Otherwise the key may be free. Claims skip a job of the queued scope until the caller has committed.
 CREATE FUNCTION :"schema".apply_duplicate(job_id uuid, duplicate :"schema".new_job, new_id uuid, new_payload jsonb, number bigint,
@@ -296,6 +325,7 @@ DECLARE
     added   jsonb := new_payload;
     fits    boolean := true;
     continues boolean;
+    is_allowed boolean;
     due     timestamptz;
     job     :"schema".open_jobs;
 BEGIN
@@ -307,7 +337,14 @@ BEGIN
     ELSE
         SELECT * INTO job FROM :"schema".open_jobs AS o WHERE o.id = job_id;
     END IF;
-    IF job.id IS NULL THEN
+    IF way IN ('forever', 'throttle') THEN
+        is_allowed := :"schema".can_share_key(duplicate, new_payload);
+    ELSE
+        is_allowed := job.id IS NULL OR :can_share(job, duplicate, new_payload);
+    END IF;
+    IF NOT is_allowed THEN
+        PERFORM :"schema".refuse_key(number, duplicate.dedupe_key, duplicate.tenant);
+    ELSIF job.id IS NULL THEN
         RETURN CASE WHEN way IN ('forever', 'throttle') THEN 'joined' END;
     END IF;
     -- A worker enqueues the run of a pass again to make sure that it exists.
@@ -347,7 +384,7 @@ BEGIN
             progress = CASE WHEN continues THEN j.progress END,
             again_progress = CASE WHEN continues THEN j.again_progress END,
             replace_key = CASE WHEN way <> 'merge' THEN j.dedupe_key END,
-            -- The users of a tenant can read and cancel its jobs, so a job with another's data has none.
+            -- The users of a tenant can read and cancel its jobs, so a job that tenants share has none.
             tenant = CASE WHEN j.tenant = duplicate.tenant THEN j.tenant END,
             priority = greatest(j.priority, coalesce(duplicate.priority, 0)),
             -- least() ignores a null: a debounce without a bound. A job that is parked or set aside is already due.
@@ -446,6 +483,7 @@ BEGIN
     way := coalesce(twin.on_duplicate, job.on_duplicate);
     takes_over := CASE
         WHEN job.kind IS DISTINCT FROM twin.kind OR 'merge' IN (way, job.on_duplicate) THEN false
+        WHEN NOT :can_share(job, twin, twin.payload) THEN false
         WHEN :"schema".depends_on(twin.id, job.id) THEN false
         WHEN repeats THEN true
         WHEN way IS NULL AND job.payload <> twin.payload THEN false

@@ -18,11 +18,15 @@ CREATE VIEW :"schema".jobs AS
            payload_notes, result_notes
     FROM :"schema".ended_jobs;
 
--- A forever-scope key creates once, ever: it outlives its job and the job's retention.
+-- A forever-scope key creates once, ever: it outlives its job and the job's retention. So it records the job's tenant,
+-- and the value of shared_call. `has_owner` is false if the job was deleted before that was recorded.
 CREATE TABLE :"schema".forever_keys (
     dedupe_key          text        NOT NULL,
     job_id              uuid        NOT NULL,
     created_at          timestamptz NOT NULL,
+    has_owner           boolean     NOT NULL DEFAULT false,
+    tenant              text,
+    shared_call         uuid,
     CONSTRAINT forever_keys_pkey PRIMARY KEY (dedupe_key)
 );
 
@@ -71,11 +75,14 @@ CREATE TABLE :"schema".batches (
 CREATE INDEX batches_open ON :"schema".batches (id) WHERE ended_at IS NULL;
 CREATE INDEX batches_ended ON :"schema".batches (ended_at) WHERE ended_at IS NOT NULL;
 
--- A throttle-scope key creates at most one job in each window; the row says until when.
+-- A throttle-scope key creates at most one job in each window; the row says until when. See also forever_keys.
 CREATE TABLE :"schema".throttle_keys (
     dedupe_key          text        NOT NULL,
     job_id              uuid        NOT NULL,
     until               timestamptz NOT NULL,
+    has_owner           boolean     NOT NULL DEFAULT false,
+    tenant              text,
+    shared_call         uuid,
     CONSTRAINT throttle_keys_pkey PRIMARY KEY (dedupe_key)
 );
 CREATE INDEX throttle_keys_until ON :"schema".throttle_keys (until);
@@ -512,7 +519,8 @@ $$;
 CREATE FUNCTION :"schema".insert_keyed_job(job record, clock timestamptz, at timestamptz) RETURNS boolean
     LANGUAGE plpgsql AS $$
 DECLARE
-    line text := job.stored_scope || ':' || job.dedupe_key;
+    line  text := job.stored_scope || ':' || job.dedupe_key;
+    ahead :"schema".open_jobs;
 BEGIN
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, dedupe_key, dedupe_scope, run_after, max_tries, trace, place,
@@ -532,6 +540,10 @@ BEGIN
         RETURN false;
     END IF;
     IF job.stored_scope IN ('open', 'queued') AND :"schema".has_other_job(line, job.id) THEN
+        ahead := :"schema".other_job(line, job.id);
+        IF ahead.id IS NOT NULL AND NOT :can_share(ahead, job, job.payload) THEN
+            PERFORM :"schema".refuse_key(job.ordinality, job.dedupe_key, job.tenant);
+        END IF;
         -- This also fires the trigger serial_job_moved, which has the job parked.
         UPDATE :"schema".open_jobs AS o SET serial_key = line WHERE o.id = job.id;
     END IF;
@@ -691,13 +703,16 @@ BEGIN
             -- key is taken.
             LOOP
                 IF job.dedupe_scope = 'forever' THEN
-                    INSERT INTO :"schema".forever_keys (dedupe_key, job_id, created_at)
-                    VALUES (job.dedupe_key, job.id, clock)
+                    INSERT INTO :"schema".forever_keys (dedupe_key, job_id, created_at, has_owner, tenant, shared_call)
+                    VALUES (job.dedupe_key, job.id, clock, true, job.tenant, :shared_call(job, job.payload))
                     ON CONFLICT DO NOTHING;
                 ELSIF job.dedupe_scope = 'throttle' THEN
-                    INSERT INTO :"schema".throttle_keys AS t (dedupe_key, job_id, until)
-                    VALUES (job.dedupe_key, job.id, clock + make_interval(secs => job.dedupe_window_s))
-                    ON CONFLICT (dedupe_key) DO UPDATE SET job_id = EXCLUDED.job_id, until = EXCLUDED.until
+                    INSERT INTO :"schema".throttle_keys AS t (dedupe_key, job_id, until, has_owner, tenant, shared_call)
+                    VALUES (job.dedupe_key, job.id, clock + make_interval(secs => job.dedupe_window_s), true, job.tenant,
+                            :shared_call(job, job.payload))
+                    ON CONFLICT (dedupe_key) DO UPDATE
+                    SET job_id = EXCLUDED.job_id, until = EXCLUDED.until, has_owner = true, tenant = EXCLUDED.tenant,
+                        shared_call = EXCLUDED.shared_call
                     WHERE t.until <= clock;
                 END IF;
                 IF job.dedupe_scope IN ('open', 'queued') AND current_setting('transaction_isolation') <> 'read committed' THEN
@@ -768,14 +783,15 @@ END
 $function$;
 
 -- Adds a child job, unless its step is already stored, and returns the step. The child's key may be held by an open
--- transaction, and the timeout keeps that from delaying other steps for long. The step's result is false if the child
--- is an existing job.
+-- transaction, and the timeout keeps that from delaying other steps for long. If the child is an existing job,
+-- the step's result is false, or the task that was asked for if that job belongs to another.
 CREATE FUNCTION :"schema".add_child(of_job uuid, of_epoch bigint, of_name text, of_number integer, options jsonb,
     payload jsonb, at timestamptz) RETURNS :"schema".steps
     LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off SET jit = off AS $function$
 DECLARE
     clock  timestamptz := coalesce(at, now());
     child  record;
+    task   text;
     stored :"schema".steps;
 BEGIN
     IF options ? 'order_key' THEN
@@ -790,9 +806,10 @@ BEGIN
     END IF;
     child := :"schema".add_job(options || jsonb_build_object('parent_id', of_job), payload, at);
     INSERT INTO :"schema".dependencies (job_id, awaited_id, position, type, step)
-    VALUES (of_job, child.id, 1, 'spawn', of_name);
+    VALUES (of_job, child.id, 1, 'spawn', of_name) RETURNING kind INTO task;
     UPDATE :"schema".steps AS s
-    SET state = 'done', ended_at = clock, child_id = child.id, result = CASE WHEN NOT child.created THEN 'false' END
+    SET state = 'done', ended_at = clock, child_id = child.id,
+        result = CASE WHEN task <> options ->> 'kind' THEN (options -> 'kind')::text WHEN NOT child.created THEN 'false' END
     WHERE s.job_id = of_job AND s.name = of_name
     RETURNING s.* INTO stored;
     RETURN stored;

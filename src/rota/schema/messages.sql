@@ -459,3 +459,21 @@ BEGIN
     END CASE;
 END
 $$;
+
+-- Like find, with the job's tenant. It returns no row if the key is free.
+CREATE FUNCTION :"schema".find_with_tenant(key text, scope text, at timestamptz) RETURNS TABLE (id uuid, tenant text)
+LANGUAGE plpgsql SET enable_seqscan = off AS $$
+DECLARE
+    holder uuid := :"schema".find(key, scope, at);
+BEGIN
+    RETURN QUERY SELECT o.id, o.tenant FROM :"schema".open_jobs AS o WHERE o.id = holder;
+    IF FOUND THEN
+        RETURN;
+    ELSIF scope = 'forever' THEN
+        RETURN QUERY SELECT f.job_id, f.tenant FROM :"schema".forever_keys AS f WHERE f.dedupe_key = key AND f.job_id = holder;
+    ELSIF scope = 'throttle' THEN
+        RETURN QUERY SELECT t.job_id, t.tenant FROM :"schema".throttle_keys AS t WHERE t.dedupe_key = key AND t.job_id = holder;
+    END IF;
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".find_with_tenant TO PUBLIC;

@@ -60,6 +60,16 @@ BEGIN
 END
 $$;
 
+-- One of those jobs, or nulls.
+CREATE FUNCTION :"schema".other_job(key text, of_job uuid) RETURNS :"schema".open_jobs
+    LANGUAGE plpgsql STABLE SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+BEGIN
+    RETURN (SELECT o FROM :"schema".open_jobs AS o WHERE o.serial_key = key AND o.id <> of_job
+            ORDER BY o.serial_turn DESC, o.id DESC LIMIT 1);
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".other_job TO PUBLIC;
+
 -- Gives a job the turn when it is claimed, or leaves it out of the claim. The lock excludes a concurrent claim of another
 -- job of the key. A duplicate may have been dropped since is_claimable, but no other can be now that the row is locked.
 CREATE FUNCTION :"schema".take_serial_turn() RETURNS trigger

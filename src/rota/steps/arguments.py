@@ -105,11 +105,16 @@ def checked_topic(name: str, topic: Any) -> str:
         ) from None
 
 
-def joined_ids(name: str, jobs: Any, *, own_id: JobId) -> list[JobId]:
-    """Returns the ids of the jobs of a join, in order."""
+def joined_jobs(name: str, jobs: Any) -> list[Any]:
+    """Returns the jobs of a join as a list."""
     if isinstance(jobs, str | bytes | Mapping) or not isinstance(jobs, Iterable):
         raise StepError(f"Step {name!r} needs a list of jobs, such as [child], and got {type(jobs).__name__}.")
-    given = list(jobs)
+    return list(jobs)
+
+
+def joined_ids(name: str, jobs: Any, *, own_id: JobId) -> list[JobId]:
+    """Returns the ids of the jobs of a join, in order."""
+    given = joined_jobs(name, jobs)
     if unawaited := [job for job in given if inspect.iscoroutine(job)]:
         for coroutine in unawaited:
             coroutine.close()

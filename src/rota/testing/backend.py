@@ -22,7 +22,19 @@ from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
 from rota.queue.history.tries import Try
 from rota.queue.io.batch_results import calling_job
-from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, Scope, State
+from rota.queue.job import (
+    ENDED,
+    Answer,
+    BatchStatus,
+    Dedupe,
+    Enqueued,
+    EnqueuedBatch,
+    FoundJob,
+    JobRow,
+    NewJob,
+    Scope,
+    State,
+)
 from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.memory.store import MemoryStore
 from rota.queue.monitor.waits import Waiting, describe_waits
@@ -242,11 +254,11 @@ class MemoryBackend:
         """The synchronous version of `schedules`."""
         return self._store.schedules.apply(request)
 
-    async def find(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    async def find(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """Returns the job that holds a key."""
         return self._store.find(key)
 
-    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    def find_sync(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """The synchronous form of `find`."""
         return self._store.find(key)
 
@@ -267,6 +279,10 @@ class MemoryBackend:
         if run_after is not None:
             self._store.rows.on_run_after(run_after)
         return self._store.move(ids, priority=priority, run_after=run_after, delay_s=delay_s, queue=queue)
+
+    async def results(self, ids: Iterable[JobId], /) -> dict[JobId, Answer]:
+        """Returns the state and the outcome of jobs."""
+        return self._store.results(ids)
 
     async def show(self, job_id: JobId, /) -> list[JobRow]:
         """Returns the job with this ID, if it exists."""

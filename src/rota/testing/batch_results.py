@@ -48,7 +48,7 @@ class MemoryBatchReader:
         return [
             batch_result(
                 row.id,
-                self._store.kind_of_result(row),
+                row.kind,
                 row.state,
                 row.result and noted(row.result, row._result_notes),
                 row.last_error,

@@ -87,6 +87,7 @@ class Callers:
         self.odds |= dict.fromkeys(random.sample(["dedupe", "order_key", "key_limit"], random.randint(1, 3)), 0.7)
         self.batch_odds = random.choice([0, 0, 0.7])
         self.picks = {name: [random.random() for _ in range(random.choice([1, 2, 6]))] for name in self.odds}
+        self.key_tenants = {}
         self.count = 0
 
     def draw(self, now, jobs):
@@ -102,6 +103,9 @@ class Callers:
             options.pop("run_after", None)
         if "after" not in options:
             options.pop("if_failed", None)
+        if "dedupe" in options:
+            # No two calls are equal, so tenants cannot share a key.
+            options["tenant"] = self.key_tenants.setdefault(options["dedupe"], options.get("tenant"))
         self.count += 1
         return Call(self.count, random.choice(self.kinds), options, now)
 

@@ -7,8 +7,9 @@ DIGEST = """
     def digest(lines: list[str]): ...
 
     @app.task
-    def note(key: str):
-        digest.using(dedupe=rota.merge_key(key), delay_s=3600).enqueue([rota.current().job.tenant])
+    def note(key: str, is_shared: bool = False):
+        tenant = rota.NO_TENANT if is_shared else None
+        digest.using(dedupe=rota.merge_key(key), delay_s=3600, tenant=tenant).enqueue([rota.current().job.tenant])
 """
 
 
@@ -22,8 +23,8 @@ def digests(site, key):
 
 
 @pytest.mark.ci
-def test_a_shared_digest_has_no_tenant(site):
-    assert digests(site, "'shared'") == [(None, ["a", "a", "b"])]
+def test_a_digest_of_all_tenants_has_none(site):
+    assert digests(site, "'shared', True") == [(None, ["a", "a", "b"])]
 
 
 def test_a_digest_for_each_tenant_inherits_it(site):

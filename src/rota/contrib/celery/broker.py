@@ -14,13 +14,14 @@ from celery import _state
 
 from rota.app import App
 from rota.contrib.celery.address import Address, Options, place_of, read
-from rota.errors import DatabaseAway, SettingsError
+from rota.errors import DatabaseAway, EnqueueError, SettingsError
 from rota.formats.dsn import is_broker_url
 from rota.io.importing import import_app
 from rota.io.postgres import framework
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
 from rota.queue.job import NewJob, throttle_key
+from rota.queue.key_sharing import KEY_ADVICE
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings.django_setting import django_settings_module
 from rota.settings.loading import broker_address, load
@@ -123,7 +124,12 @@ class Broker:
 
         def add() -> None:
             if not (next(calls) and self.fetch("was_sent.sql", job._execution_id, queue, job.payload)):
-                self.app.sync.enqueue(job, conn=conn)
+                try:
+                    self.app.sync.enqueue(job, conn=conn)
+                except EnqueueError as error:
+                    # The parts of a chord can have different tenants, and one of them has sent this message.
+                    if keys is None or conn is not None or KEY_ADVICE not in str(error):
+                        raise
 
         return self._call(add) if conn is None else add()
 

@@ -19,7 +19,7 @@ from rota.model.ids import JobId
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.client.io.routing import Router
 from rota.queue.client.io.transactions import is_in_transaction
-from rota.queue.job import MESSAGE_KIND, Dedupe, NewJob
+from rota.queue.job import MESSAGE_KIND, Dedupe, FoundJob, NewJob
 from rota.queue.recorded_calls import Enqueue, RecordedCall, Send
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
@@ -116,17 +116,17 @@ class AtomicBackend:
             return None
         return self._transaction_with(request.job_id)
 
-    async def find(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    async def find(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """Returns the committed job that holds a key, or else one that this transaction has enqueued."""
         found = await self._backend.find(key, conn=conn)
         return await sync_to_async(self._find_uncommitted)(key) if found is None and conn is None else found
 
-    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    def find_sync(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """The synchronous version of `find`."""
         found = self._backend.find_sync(key, conn=conn)
         return self._find_uncommitted(key) if found is None and conn is None else found
 
-    def _find_uncommitted(self, key: Dedupe) -> JobId | None:
+    def _find_uncommitted(self, key: Dedupe) -> FoundJob | None:
         holders = {backend.find_sync(key, conn=conn) for backend, conn in self._usable_transactions()} - {None}
         return holders.pop() if len(holders) == 1 else None
 

@@ -112,7 +112,11 @@ class _Loader:
         self._run("SELECT {}.delete_leftovers_of(%s)", job_id)
         for table in RELATED:
             for row in dump.related.get(table, ()) if table != "dependencies" else ():
-                self._insert(table, row, "ON CONFLICT DO NOTHING")
+                if table in ("forever_keys", "throttle_keys"):
+                    # A fixture may be older than these columns.
+                    self._insert(table, {"has_owner": True, "tenant": job.tenant} | row, "ON CONFLICT DO NOTHING")
+                else:
+                    self._insert(table, row, "ON CONFLICT DO NOTHING")
         row = _row_of(job, dump, self._columns[_table_of(job)])
         # With the name of its worker, a failed job would get its on_failure job a second time.
         holder = row.pop("leased_by") if job.state == "failed" else None

@@ -198,6 +198,16 @@
     (SELECT true FROM :"schema".key_holds AS b
      WHERE b.key = e.order_key AND b.type = 'order' AND b.reason = 'failed' AND b.job_id = e.id LIMIT 1) IS TRUE
 
+-- A digest of a job's task and payload. It is null if the enqueue has named the job's tenant, which rules out sharing.
+:shared_call(job, payload) =
+    CASE WHEN {job}.tenant IS NULL OR {job}.tenant_from IS NOT NULL
+         THEN left(encode(sha256(convert_to(jsonb_build_array({job}.kind, {payload})::text, 'UTF8')), 'hex'), 32)::uuid END
+
+-- Whether a stored job and another one with its key may affect each other. queue/key_sharing.py has the same rule.
+:can_share(stored, job, payload) =
+    ({stored}.tenant IS NOT DISTINCT FROM {job}.tenant
+     OR (:shared_call({stored}, {stored}.payload) = :shared_call({job}, {payload})) IS TRUE)
+
 -- The open job that has the unique key of the ended job e.
 :any_key_holder =
     SELECT o.id, o.tenant, o.order_key FROM :"schema".open_jobs AS o

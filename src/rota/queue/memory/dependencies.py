@@ -134,12 +134,6 @@ class MemoryDependencies:
         tenant = None if holder is None else holder.tenant
         return end_placeholder(self._rows, row, outcome, tenant, due=self.held.pop(row.id), at=at)
 
-    def kind_of_result(self, row: JobRow) -> str:
-        """Returns a job's kind, and for a placeholder that is done, the kind of the job whose result it has."""
-        if row.state is State.DONE and row.id in self.placeholders:
-            return self._copies[row.id][self.placeholders[row.id].holder].kind
-        return row.kind
-
     # `after`
 
     def after(self, job_id: JobId) -> list[Dependency]:

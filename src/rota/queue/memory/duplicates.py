@@ -15,6 +15,7 @@ from rota.errors import PayloadError
 from rota.model.ids import JobId
 from rota.model.stored_options import OPTIONS
 from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, Scope, State
+from rota.queue.key_sharing import KeyUser
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import REPLACING, MemoryRows, after
 from rota.queue.new_job import values_of
@@ -142,6 +143,8 @@ class MemoryDuplicates:
 
         if OnDuplicate.MERGE in (way, own_way) or row.kind != twin.kind:
             return False
+        if not self._rows.key_user(row).can_share(self._rows.key_user(twin)):
+            return False
         if has_new_payload and own_way not in REPLACING:
             return False
         if self._dependencies.depends_on(twin.id, row.id):
@@ -212,6 +215,21 @@ class MemoryDuplicates:
         if expires_s:
             self._rows.expires_s[row.id] = expires_s
         self._rows.write(row, expires_at=expires_at)
+
+
+def after_duplicate(holder: KeyUser, job: NewJob) -> KeyUser:
+    """Returns the job that has a key after a duplicate which may share it, without changing a row."""
+    assert job.dedupe is not None
+    way = job.dedupe.twin
+    if job.dedupe.scope in (Scope.FOREVER, Scope.THROTTLE) or (way is OnDuplicate.KEEP and job.tenant is None):
+        return holder
+    if holder.tenant != job.tenant:
+        holder = holder._replace(tenant=None)
+    if way is OnDuplicate.KEEP:
+        return holder
+    if way is OnDuplicate.MERGE and holder.kind == job.kind:
+        return holder._replace(payload=_merged(NewJob(holder.kind, holder.payload), job)[0])
+    return holder._replace(kind=job.kind, payload=job.payload)
 
 
 def _changed_run_after(row: JobRow, dedupe: Dedupe, due: datetime) -> datetime:

@@ -10,9 +10,10 @@ from rota.errors import EnqueueError
 from rota.model.ids import JobId
 from rota.model.stored_options import COLUMNS, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.arguments.validation import DELAY_S_MAX
-from rota.queue.job import Dedupe, Enqueued, JobRow, NewJob, OnDuplicate, Scope, State
+from rota.queue.job import Dedupe, Enqueued, FoundJob, JobRow, NewJob, OnDuplicate, Scope, State
+from rota.queue.key_sharing import KeyUser, key_in_use
 from rota.queue.memory.dependencies import MemoryDependencies
-from rota.queue.memory.duplicates import MemoryDuplicates, deadline, due_at
+from rota.queue.memory.duplicates import MemoryDuplicates, after_duplicate, deadline, due_at
 from rota.queue.memory.placeholders import placeholder_for
 from rota.queue.memory.rows import LastRun, MemoryRows, after
 from rota.queue.new_job import values_of
@@ -26,6 +27,8 @@ class MemoryEnqueue:
         self._rows = rows
         self.duplicates = MemoryDuplicates(rows, dependencies)
         self.throttled: dict[str, tuple[JobId, datetime]] = {}
+        self.key_owners: dict[tuple[Scope, str], KeyUser] = {}
+        """The job that each forever or throttle key was last given to, as it was enqueued."""
         self.on_added: Callable[[JobId, datetime], None] = lambda _job_id, _at: None
         """Called with each new job, except that of an `on_failure`."""
 
@@ -43,15 +46,13 @@ class MemoryEnqueue:
         return added
 
     def _add_all(self, jobs: Sequence[NewJob], at: datetime) -> list[Enqueued]:
-        self.validate(jobs)
+        self.validate(jobs, at)
         ids = self._rows.new_ids(len(jobs), at)
         added = [self._add(job, job_id, at) for job, job_id in zip(jobs, ids, strict=True)]
         for job, job_id, result in zip(jobs, ids, added, strict=True):
             if job.batch_id is not None and not result.created:
                 self._insert(placeholder_for(job), job_id, at)
                 self._dependencies.hold_placeholder(job_id, result.id, at)
-            if job._tenant_from is not None and result.created:
-                self._rows.tenant_from[result.id] = job._tenant_from
         self._rows.wake([job.kind for job in jobs if due_at(job, at) <= at and not job.after], at)
         return added
 
@@ -61,13 +62,36 @@ class MemoryEnqueue:
         run = self._rows.last_runs.get(failed.id, LastRun())
         self._rows.last_runs[failed.id] = LastRun(run.failed_step, (*run.undo_jobs, added.id))
 
-    def validate(self, jobs: Sequence[NewJob]) -> None:
-        """Raises `EnqueueError` or `PayloadError` if the database would reject one of the jobs."""
+    def validate(self, jobs: Sequence[NewJob], at: datetime, *, ending: JobId | None = None) -> None:
+        """Raises `EnqueueError` or `PayloadError` if the database would reject a job, once `ending` has ended."""
         for number, job in enumerate(jobs, 1):
             error = _validation_error(job) or self._after_error(job)
             if error is not None:
                 raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+        self._check_tenants(jobs, at, ending)
         self.duplicates.check_merged(jobs)
+
+    def _check_tenants(self, jobs: Sequence[NewJob], at: datetime, ending: JobId | None) -> None:
+        users: dict[tuple[Scope, str], KeyUser | None] = {}  # Each is the key's job after the earlier ones of `jobs`.
+        for number, job in enumerate(jobs, 1):
+            if job.dedupe is None:
+                continue
+            key, new = (job.dedupe.scope, job.dedupe.key), KeyUser.of(job)
+            user = users.get(key) or self._user_of(job.dedupe, at, ending) or new
+            if not user.can_share(new):
+                error = key_in_use(job.dedupe.key, job.tenant)
+                raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+            users[key] = after_duplicate(user, job) if user is not new else new
+
+    def _user_of(self, dedupe: Dedupe, at: datetime, ending: JobId | None) -> KeyUser | None:
+        """Returns the job that holds a key, or else one that a new job with the key would have to wait for."""
+        holder = self.key_holder(dedupe, at)
+        if dedupe.scope in (Scope.FOREVER, Scope.THROTTLE):
+            return None if holder is None else self.key_owners[dedupe.scope, dedupe.key]
+        if holder is not None:
+            return None if holder == ending else self._rows.key_user(self._rows.open[holder])
+        line = self._rows.of_serial_key(f"{dedupe.scope}:{dedupe.key}")
+        return self._rows.key_user(line[-1]) if line else None
 
     def _after_error(self, job: NewJob) -> str | None:
         unknown = self._dependencies.unknown(None, job.after)
@@ -92,7 +116,11 @@ class MemoryEnqueue:
                     self.duplicates.apply(holder, job, job.dedupe, job_id, at)
                     return Enqueued(holder_id, created=False)
             self._store_key(job_id, job.dedupe, at)
+            if job.dedupe.scope in (Scope.FOREVER, Scope.THROTTLE):
+                self.key_owners[job.dedupe.scope, job.dedupe.key] = KeyUser.of(job)
         self._insert(job, job_id, at)
+        if job._tenant_from is not None:
+            self._rows.tenant_from[job_id] = job._tenant_from
         if job.after:
             self._dependencies.hold_new(job_id, job, at)
         return Enqueued(job_id, created=True)
@@ -140,9 +168,12 @@ class MemoryEnqueue:
         if "expires_s" in values:
             self._rows.expires_s[job_id] = values["expires_s"]
 
-    def find(self, key: Dedupe, *, now: datetime | None = None) -> JobId | None:
+    def find(self, key: Dedupe, *, now: datetime | None = None) -> FoundJob | None:
         """Returns the job that holds a key, which an enqueue with that key would return."""
-        return self.key_holder(key, self._rows.time(now))
+        job_id = self.key_holder(key, self._rows.time(now))
+        if job_id is None:
+            return None
+        return FoundJob(job_id, (self._rows.open.get(job_id) or self.key_owners[key.scope, key.key]).tenant)
 
     def key_holder(self, dedupe: Dedupe, at: datetime) -> JobId | None:
         """Returns the job that currently holds this key in its scope, if any."""

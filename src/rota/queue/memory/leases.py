@@ -208,7 +208,7 @@ class MemoryLeases:
         finish = requested
         if requested.follow_ups and row.cancel_asked_at is not None:
             finish = as_cancelled(requested)
-        self._enqueuer.validate(finish.follow_ups)
+        self._enqueuer.validate(finish.follow_ups, at, ending=None if finish.outcome in _REQUEUEING else row.id)
         self._rows.note_progress(row.id, finish.progress_step)
         finish, row = self._after_progress(finish, row)
         row = self._after_redelivery(finish, row)

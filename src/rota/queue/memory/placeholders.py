@@ -56,6 +56,9 @@ def end_placeholder(
     rows: MemoryRows, row: JobRow, outcome: Dependency, holders_tenant: str | None, *, due: datetime, at: datetime
 ) -> JobRow:
     """Ends a placeholder with the outcome of its holder, like the SQL function `end_placeholders`."""
+    if outcome.state is State.DONE and outcome.kind != row.kind:
+        reason = "It did not run, because a job of another task held its key"
+        return rows.write(row, state=State.CANCELLED, last_error=reason, run_after=due, finished_at=at)
     error = outcome.error
     if outcome.other_tenant and outcome.state is not State.DONE:
         error = f"Its duplicate, a job of another tenant, ended as {outcome.state}"

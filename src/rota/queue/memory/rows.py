@@ -17,6 +17,7 @@ from rota.model.ids import JobId, uuid_v7s
 from rota.model.lease import Lease
 from rota.queue.crashes import CrashRecord
 from rota.queue.job import ENDED, NEXT_STATES, Dedupe, JobRow, OnDuplicate, Scope, State
+from rota.queue.key_sharing import KeyUser
 from rota.queue.memory.compensation import CompensationRequest
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -243,6 +244,10 @@ class MemoryRows:
             if other.dedupe_key == key and other.dedupe_scope == Scope.QUEUED:
                 return other
         return None
+
+    def key_user(self, row: JobRow) -> KeyUser:
+        """Returns the facts that decide whether a job of another tenant may share this one's unique key."""
+        return KeyUser(row.kind, row.payload or "{}", row.tenant, row.id in self.tenant_from)
 
     def of_serial_key(self, key: str | None) -> list[JobRow]:
         """Returns the open jobs of a serial key, the oldest first."""

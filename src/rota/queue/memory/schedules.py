@@ -108,10 +108,10 @@ class MemorySchedules:
         return LastRun(run.state, run.finished_at)
 
     def _open_run(self, row: ScheduleRow) -> JobRow | None:
-        job_id = self._enqueuer.find(open_key(row.key))
-        if job_id is None:
+        found = self._enqueuer.find(open_key(row.key))
+        if found is None:
             return None
-        return self._rows.find(job_id)
+        return self._rows.find(found.id)
 
     def _add_manual_run(self, row: ScheduleRow, at: datetime) -> tuple[ScheduleRow, Enqueued]:
         run = self._enqueuer.enqueue(run_of(row, at), now=at)

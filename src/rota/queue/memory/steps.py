@@ -1,5 +1,6 @@
 """Steps and signals in memory: the equivalent of the table `steps`, its statements and the function `rota.signal`."""
 
+import json
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
@@ -238,6 +239,8 @@ class MemorySteps:
             return Rejected(str(error).removeprefix("rota: "))
         self._dependencies.add(write.lease.job_id, [child.id])
         result = None if child.created else "false"
+        if (holder := self._dependencies.find(child.id)) is not None and holder.kind != write.job.kind:
+            result = json.dumps(write.job.kind, ensure_ascii=False)
         return structs.replace(step, state=StepState.DONE, result=result, ended_at=at, child_id=child.id)
 
     def awaited_by(self, job_id: JobId) -> list[JobId]:
@@ -449,7 +452,10 @@ class MemorySteps:
         first, *others = left
         after_existing = tuple(job_id for job_id in first.job.after if self._rows.find(job_id))
         job = structs.replace(first.job, batch_id=None, after=after_existing)
-        successor = self._enqueuer.enqueue(job, now=at).id
+        try:
+            successor = self._enqueuer.enqueue(job, now=at).id
+        except EnqueueError:
+            return  # Another tenant has taken the key, so the job keeps its unread messages.
         mailbox.move_to(self.mailbox(successor), after_number=first.last_number)
         for enqueue in left:
             enqueue.gone = self.mailbox(successor).gone

@@ -84,7 +84,6 @@ class MemoryStore:
         self.batch = batches.batch
         self.followed_by = batches.followed_by
         self.batch_polled = batches.polled
-        self.kind_of_result = dependencies.kind_of_result
 
         self.passes = fleet.passes
         self.put_pass = fleet.put_pass

@@ -11,3 +11,7 @@ CREATE TABLE :"schema".retention_periods (
     seen_at             timestamptz      NOT NULL,
     CONSTRAINT retention_periods_pkey PRIMARY KEY (setting, kind, keep_s)
 );
+ALTER TABLE :"schema".forever_keys
+    ADD COLUMN has_owner boolean NOT NULL DEFAULT false, ADD COLUMN tenant text, ADD COLUMN shared_call uuid;
+ALTER TABLE :"schema".throttle_keys
+    ADD COLUMN has_owner boolean NOT NULL DEFAULT false, ADD COLUMN tenant text, ADD COLUMN shared_call uuid;

@@ -1,5 +1,5 @@
 -- Indexes and fills the columns of the previous migration.
--- routines: 9fbe07597a
+-- routines: 123c09b8a7
 
 INSERT INTO :"schema".retention_periods (setting, kind, keep_s, origin, since, seen_at)
 SELECT p.setting, r.kind, p.keep_s, 'task', now(), now()
@@ -13,4 +13,25 @@ WHERE EXISTS (SELECT FROM :"schema".ended_jobs) OR EXISTS (SELECT FROM :"schema"
    OR EXISTS (SELECT FROM :"schema".console_audit) OR EXISTS (SELECT FROM :"schema".runner_audit)
 ON CONFLICT DO NOTHING;
 
--- routines: 9fbe07597a
+
+-- A key gets the tenant of its job, or of that job's kept outcome, which has no payload to compare.
+UPDATE :"schema".forever_keys AS k
+SET has_owner = true, tenant = j.tenant,
+    shared_call = CASE WHEN j.payload IS NOT NULL AND (j.tenant IS NULL OR j.tenant_from IS NOT NULL)
+                       THEN left(encode(sha256(convert_to(jsonb_build_array(j.kind, j.payload)::text, 'UTF8')), 'hex'), 32)::uuid END
+FROM (SELECT id, kind, payload, tenant, tenant_from FROM :"schema".open_jobs WHERE dedupe_scope = 'forever'
+      UNION ALL
+      SELECT id, kind, payload, tenant, tenant_from FROM :"schema".ended_jobs WHERE dedupe_scope = 'forever'
+      UNION ALL
+      SELECT job_id, kind, NULL, tenant, NULL FROM :"schema".key_outcomes) AS j
+WHERE j.id = k.job_id AND NOT k.has_owner;
+UPDATE :"schema".throttle_keys AS k
+SET has_owner = true, tenant = j.tenant,
+    shared_call = CASE WHEN j.payload IS NOT NULL AND (j.tenant IS NULL OR j.tenant_from IS NOT NULL)
+                       THEN left(encode(sha256(convert_to(jsonb_build_array(j.kind, j.payload)::text, 'UTF8')), 'hex'), 32)::uuid END
+FROM (SELECT id, kind, payload, tenant, tenant_from FROM :"schema".open_jobs WHERE dedupe_scope = 'throttle'
+      UNION ALL
+      SELECT id, kind, payload, tenant, tenant_from FROM :"schema".ended_jobs WHERE dedupe_scope = 'throttle'
+      UNION ALL
+      SELECT job_id, kind, NULL, tenant, NULL FROM :"schema".key_outcomes) AS j
+WHERE j.id = k.job_id AND NOT k.has_owner;

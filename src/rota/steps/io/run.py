@@ -14,6 +14,7 @@ from contextvars import ContextVar
 from functools import cache, partial
 from typing import Any, Final
 
+import msgspec
 from msgspec import structs
 
 from rota.errors import EnqueueError, PayloadError, StepError
@@ -67,7 +68,7 @@ from rota.steps.io.signal_races import Check, SignalRaces
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
 from rota.steps.io.threads import StepThreads
 from rota.steps.io.transactions import lost_write
-from rota.steps.joins import join_results, join_timed_out
+from rota.steps.joins import check_tasks, join_results, join_timed_out
 from rota.steps.markers import Marker
 from rota.steps.raised import checked_raises, restore_raised
 from rota.steps.reception import Reception
@@ -488,6 +489,8 @@ class StepRun:
         except (EnqueueError, PayloadError) as error:
             raise StepError(f"Step {name!r} cannot spawn its job: {error}") from None
         assert step.child_id is not None, "a spawn that is done has a child"
+        if step.result not in (None, "false"):
+            return Enqueued(step.child_id, created=False, _task=msgspec.json.decode(step.result or "", type=str))
         if inspect.isroutine(kind):
             self._handlers[step.child_id] = kind
         return Enqueued(step.child_id, created=step.result is None)
@@ -514,6 +517,7 @@ class StepRun:
     ) -> list[Any]:
         """Implements `ctx.join`."""
         job = self.services.job
+        jobs = arguments.joined_jobs(name, jobs)
         ids = arguments.joined_ids(name, jobs, own_id=job.id)
         given = None if result_type is None else decoder_of(name, result_type, trusts=True)
         raises = check is None or bool(check)
@@ -531,6 +535,7 @@ class StepRun:
             return self.services.decode_result(outcome.kind, text)
 
         def results(text: ReceivedJson) -> list[Any]:
+            check_tasks(name, jobs, outcomes)
             return join_results(name, ids, outcomes, check=bool(check), decode=partial(decode, text))
 
         reception = Reception(results)

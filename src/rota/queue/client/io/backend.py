@@ -21,7 +21,7 @@ from rota.queue.batch_results import BatchReader
 from rota.queue.client.io.results import Decode, Results, as_json
 from rota.queue.io.rows import enqueue_statement, many_jobs
 from rota.queue.io.statements import queue_sql
-from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
+from rota.queue.job import Answer, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, FoundJob, JobRow, NewJob, State
 lazy from rota.interfaces.commands import QueuePosition
 lazy from rota.io import sync_bridge
 lazy from rota.io.postgres import migrate
@@ -67,6 +67,10 @@ class JobControl(Protocol):
         queue: str | None,
     ) -> Awaitable[dict[JobId, State]]:
         """Changes the priority, due time or queue of queued jobs."""
+        ...
+
+    def results(self, ids: Iterable[JobId], /) -> Awaitable[dict[JobId, Answer]]:
+        """Returns the state and the outcome of those of the jobs that exist, or whose outcome is kept."""
         ...
 
     def show(self, job_id: JobId, /) -> Awaitable[list[JobRow]]:
@@ -214,11 +218,11 @@ class Backend(Protocol):
         """The synchronous version of `schedules`."""
         ...
 
-    def find(self, key: Dedupe, *, conn: Any) -> Awaitable[JobId | None]:
+    def find(self, key: Dedupe, *, conn: Any) -> Awaitable[FoundJob | None]:
         """Returns the job that holds a key."""
         ...
 
-    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    def find_sync(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """The synchronous version of `find`."""
         ...
 
@@ -485,13 +489,13 @@ class DatabaseBackend:
             return self.wait_for(lambda: self.send(job_id, name, value, key, conn=None))
         return steps.send_on_sync(conn, job_id, name, value, key, schema=self._schema())
 
-    async def find(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    async def find(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """Returns the job that holds a key. With `conn`, that may be one that its transaction has enqueued."""
         if conn is None:
             return await (await self.asked()).find(key)
         return await steps.find_on(conn, key, schema=self._schema())
 
-    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    def find_sync(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """The synchronous version of `find`."""
         if conn is None:
             return self.wait_for(lambda: self.find(key, conn=None))

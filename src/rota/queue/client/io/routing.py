@@ -16,7 +16,7 @@ from rota.model.ids import BatchId, JobId
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
 from rota.queue.client.io.results import Decode
-from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, NewJob
+from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, FoundJob, NewJob
 from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
 lazy from rota.interfaces.commands import QueuePosition
@@ -258,11 +258,15 @@ class Router:
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job in any database to end."""
+        return await (await self.with_result(job_id)).result(job_id, timeout_s=timeout_s)
+
+    async def with_result(self, job_id: JobId) -> DatabaseBackend:
+        """Like `with_job`, also for a deleted job whose outcome is kept."""
 
         async def has_result(store: Store) -> bool:
             return bool(await store.results([job_id]))
 
-        return await (await self._find(has_result)).result(job_id, timeout_s=timeout_s)
+        return await self._find(has_result)
 
     def result_sync(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """The synchronous version of `result`."""
@@ -353,7 +357,7 @@ class Router:
         """The synchronous version of `schedules`."""
         return self._schedule_backend(request, conn).schedules_sync(request, conn=conn)
 
-    async def find(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    async def find(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """Returns the job that holds a key in the database of `conn`, or else in any database.
 
         Each database has its own keys, so all of them must answer. Raises `SettingsError` if several have the key.
@@ -361,8 +365,8 @@ class Router:
         names = list(self._settings().databases)
         if conn is not None or not names:
             return await self.unnamed.backend.find(key, conn=conn)
-        ids = await asyncio.gather(*(self.client(name).backend.find(key, conn=None) for name in names))
-        found = {name: job_id for name, job_id in zip(names, ids, strict=True) if job_id is not None}
+        jobs = await asyncio.gather(*(self.client(name).backend.find(key, conn=None) for name in names))
+        found = {name: job for name, job in zip(names, jobs, strict=True) if job is not None}
         if len(set(found.values())) > 1:
             raise SettingsError(
                 f"Jobs of several databases hold the key {key.key!r} ({', '.join(found)}). Select one with "
@@ -370,7 +374,7 @@ class Router:
             )
         return next(iter(found.values()), None)
 
-    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    def find_sync(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """The synchronous version of `find`."""
         if conn is None:
             return self.wait_for(lambda: self.find(key, conn=None))

@@ -9,7 +9,7 @@ from rota.queue.arguments.wakes import wake_result
 from rota.queue.client.io import adapters
 from rota.queue.io.statements import queue_arguments, queue_sql
 from rota.queue.io.steps import LEASE_LOST, record_parameters, recorded_step, signal_from_row
-from rota.queue.job import Dedupe
+from rota.queue.job import Dedupe, FoundJob
 from rota.queue.payloads.noted import with_its_notes
 from rota.queue.steps import Rejected, Step, Succeeded
 
@@ -76,16 +76,16 @@ def end_sleeps_on_sync(conn: Any, job_id: JobId, name: str | None, *, schema: st
     return wake_result(rows[0]["ended"], job_id)
 
 
-async def find_on(conn: Any, key: Dedupe, *, schema: str) -> JobId | None:
+async def find_on(conn: Any, key: Dedupe, *, schema: str) -> FoundJob | None:
     """Like `Store.find`, in the transaction of an asynchronous connection."""
     rows = await _fetch(conn, "find", (key.key, key.word, None), schema)
-    return JobId(rows[0]["id"]) if rows else None
+    return FoundJob(JobId(rows[0]["id"]), rows[0]["tenant"]) if rows else None
 
 
-def find_on_sync(conn: Any, key: Dedupe, *, schema: str) -> JobId | None:
+def find_on_sync(conn: Any, key: Dedupe, *, schema: str) -> FoundJob | None:
     """The synchronous version of `find_on`."""
     rows = _fetch_sync(conn, "find", (key.key, key.word, None), schema)
-    return JobId(rows[0]["id"]) if rows else None
+    return FoundJob(JobId(rows[0]["id"]), rows[0]["tenant"]) if rows else None
 
 
 async def _fetch(conn: Any, name: str, args: Sequence[Any], schema: str, *, file: str = "") -> list[adapters.Row]:

@@ -8,7 +8,7 @@ from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice, as_r
 from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import job_from_row, result_from_row
 from rota.queue.io.store.part import StorePart
-from rota.queue.job import Answer, Dedupe, JobFilter, JobRow, Retried, State
+from rota.queue.job import Answer, Dedupe, FoundJob, JobFilter, JobRow, Retried, State
 
 
 class Jobs(StorePart):
@@ -31,10 +31,10 @@ class Jobs(StorePart):
         )
         return [job_from_row(row) for row in rows]
 
-    async def find(self, key: Dedupe, *, now: datetime | None = None) -> JobId | None:
+    async def find(self, key: Dedupe, *, now: datetime | None = None) -> FoundJob | None:
         """Returns the job that holds a key, which an enqueue with that key would return."""
         rows = await self._sql.fetch("find.sql", key.key, key.word, now)
-        return JobId(rows[0]["id"]) if rows else None
+        return FoundJob(JobId(rows[0]["id"]), rows[0]["tenant"]) if rows else None
 
     async def show(self, lowest: JobId, highest: JobId | None = None, *, limit: int = 10) -> list[JobRow]:
         """Returns the job `lowest`, or the jobs with ids from `lowest` to `highest`, with payloads and results."""

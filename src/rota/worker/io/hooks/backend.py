@@ -5,8 +5,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from msgspec import structs
+
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
+from rota.queue.key_sharing import with_tasks
 from rota.queue.new_job import checked_follow_up
 from rota.queue.recorded_calls import Enqueue, Reply
 from rota.worker.io.execution.current import CURRENT
@@ -39,13 +42,13 @@ class MiddlewareBackend:
         with self._sending(asked) as (current, sent):
             reply = await self.backend.submit(asked, sent, conn=conn)
             current.results = reply.jobs
-        return reply
+        return structs.replace(reply, jobs=with_tasks(reply.jobs, sent.jobs))
 
     def _add_sync(self, asked: Enqueue, conn: Any) -> Reply:
         with self._sending(asked) as (current, sent):
             reply = self.backend.submit_sync(asked, sent, conn=conn)
             current.results = reply.jobs
-        return reply
+        return structs.replace(reply, jobs=with_tasks(reply.jobs, sent.jobs))
 
     async def enqueue(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job."""

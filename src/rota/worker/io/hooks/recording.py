@@ -9,7 +9,7 @@ from rota.model.ids import JobId
 from rota.queue.client.io.backend import Backend
 from rota.queue.client.io.recorded_calls import perform, perform_sync
 from rota.queue.client.io.transactions import is_in_transaction, unwrapped
-from rota.queue.job import Dedupe
+from rota.queue.job import Dedupe, FoundJob
 from rota.queue.recorded_calls import Reply, Request, Send, for_later_record, postponed
 from rota.queue.steps import Step
 from rota.steps.io.queue_calls import EarlyCall
@@ -117,11 +117,11 @@ class RecordingBackend:
         """The synchronous version of `end_sleeps`."""
         return self._send_sync(Send("end_sleeps", job_id, (name,)), conn)
 
-    def find(self, key: Dedupe, *, conn: Any) -> Awaitable[JobId | None]:
+    def find(self, key: Dedupe, *, conn: Any) -> Awaitable[FoundJob | None]:
         """Returns the job that holds a key."""
         return self.backend.find(key, conn=conn)
 
-    def find_sync(self, key: Dedupe, *, conn: Any) -> JobId | None:
+    def find_sync(self, key: Dedupe, *, conn: Any) -> FoundJob | None:
         """The synchronous version of `find`."""
         return self.backend.find_sync(key, conn=conn)
 

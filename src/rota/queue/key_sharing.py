@@ -1,0 +1,86 @@
+"""What a unique key may give to a caller whose tenant or task differs from that of the key's job.
+
+`can_share` in io/postgres/fragments.sql has the same rule for tenants.
+"""
+
+import json
+from collections.abc import Sequence
+from typing import Final, NamedTuple, Self
+
+from msgspec import structs
+
+from rota.errors import EnqueueError
+from rota.model.ids import JobId
+from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, FoundJob, NewJob
+
+KEY_ADVICE: Final = (
+    "Keys are global: put the tenant in the key, or give every enqueue of shared work tenant=rota.NO_TENANT"
+)
+
+
+class KeyUser(NamedTuple):
+    """A job with a unique key. `is_inherited` says whether its tenant is that of the job which has enqueued it."""
+
+    kind: str
+    payload: str
+    tenant: str | None
+    is_inherited: bool
+
+    @classmethod
+    def of(cls, job: NewJob) -> Self:
+        """Describes a job that is being enqueued."""
+        return cls(job.kind, job.payload, job.tenant, job._tenant_from is not None)
+
+    def can_share(self, other: KeyUser) -> bool:
+        """Returns whether the jobs have one tenant, or else are equal calls for which no enqueue has named a tenant."""
+        if self.tenant == other.tenant:
+            return True
+        if any(user.tenant is not None and not user.is_inherited for user in (self, other)):
+            return False
+        return self.kind == other.kind and _sorted(self.payload) == _sorted(other.payload)
+
+
+def key_in_use(key: str, tenant: str | None) -> str:
+    """Returns why a job of this tenant cannot have the key, like the SQL function `refuse_key`."""
+    own = "no tenant" if tenant is None else f"the tenant {json.dumps(tenant, ensure_ascii=False)}"
+    other = "a tenant" if tenant is None else "another tenant, or for none"
+    return f"has {own}, but its key {json.dumps(key, ensure_ascii=False)} is in use for {other}. {KEY_ADVICE}"
+
+
+def id_for_tenant(found: FoundJob, key: Dedupe, tenant: str | None) -> JobId:
+    """Returns the ID of a key's job. Raises `EnqueueError` if the lookup is for a tenant, and the job has another."""
+    if tenant and found.tenant not in (None, tenant):
+        raise EnqueueError(
+            f"The key {key.key!r} is in use for another tenant than {tenant!r}. Keys are global: put the tenant in the "
+            "key. To find the job of any tenant, call app.find(key, tenant=rota.NO_TENANT)."
+        )
+    return found.id
+
+
+def with_task(added: Enqueued, job: NewJob) -> Enqueued:
+    """Makes the result of a duplicate record the task that was enqueued, unless it has one."""
+    return added if added.created or added._task else structs.replace(added, _task=job.kind)
+
+
+def with_tasks(added: Sequence[Enqueued], jobs: Sequence[NewJob]) -> list[Enqueued]:
+    """Like `with_task`, for the results of several jobs."""
+    return list(map(with_task, added, jobs, strict=True))
+
+
+def batch_with_tasks(batch: EnqueuedBatch, jobs: Sequence[NewJob]) -> EnqueuedBatch:
+    """Like `with_task`, for the jobs of a batch."""
+    return EnqueuedBatch(batch.id, with_tasks(batch.jobs, jobs))
+
+
+def other_task_problem(added: Enqueued, kind: str) -> str | None:
+    """Returns why the result of an enqueue's job, which belongs to the task `kind`, is not that of the enqueue."""
+    if added._task in (None, kind):
+        return None
+    return (
+        f"The enqueue of {added._task} was dropped, because job {added.id} of the task {kind} held its key. Put the "
+        "task's name in the key. To wait for that job's result instead, pass job.id."
+    )
+
+
+def _sorted(payload: str) -> str:
+    return json.dumps(json.loads(payload), sort_keys=True)
