@@ -40,26 +40,15 @@ CREATE FUNCTION :"schema".is_serializable() RETURNS boolean LANGUAGE sql STABLE 
     SELECT current_setting('transaction_isolation') = 'serializable'
 $$;
 
--- Returns why Python cannot decode a signal or message, or null. Its default limits are 1,000 nested calls and 4,300
--- characters in an integer. A number with a fraction becomes a float.
+-- Returns why a signal or message cannot have this value, or null. A short one can have none of the problems.
 CREATE FUNCTION :"schema".value_problem(value text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$
-DECLARE
-    parsed jsonb;
 BEGIN
     IF octet_length(value) > 1048576 THEN
         RETURN 'its value is larger than 1048576 bytes';
     ELSIF octet_length(value) < 309 THEN
         RETURN NULL;
     END IF;
-    parsed := value::jsonb;
-    IF parsed @? 'strict $.**{1000} ? (@.type() == "array" || @.type() == "object")' THEN
-        RETURN 'its value is nested over 1000 levels deep';
-    ELSIF EXISTS (SELECT FROM jsonb_path_query(parsed, 'strict $.** ? (@.type() == "number") ? (@.abs() > 1e308)') AS n
-                  WHERE CASE scale(n::numeric) WHEN 0 THEN length(n::text) > 4300
-                                               ELSE abs(n::numeric) >= 2::numeric ^ 1024 - 2::numeric ^ 970 END) THEN
-        RETURN 'its value has a number with too many digits, which must be sent as a string';
-    END IF;
-    RETURN NULL;
+    RETURN 'its value ' || :"schema".json_problem(value::jsonb);
 END
 $$;
 

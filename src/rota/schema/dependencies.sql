@@ -67,6 +67,9 @@ CREATE FUNCTION :"schema".enqueue_many_after(after_numbers integer[], after_ids 
 #variable_conflict use_column
 BEGIN
     PERFORM :"schema".check_after(after_numbers, after_ids, if_failed, cardinality(kinds));
+    PERFORM :"schema".check_job(j.ordinality, j.payload, j.priority, j.tenant, j.scope, j.run_after, j.delay_s, j.trace)
+    FROM unnest(payloads, priorities, tenants, dedupe_scopes, run_afters, delays_s, traces) WITH ORDINALITY
+        AS j(payload, priority, tenant, scope, run_after, delay_s, trace);
     RETURN QUERY SELECT * FROM :"schema".add_jobs(ARRAY(
         SELECT jsonb_populate_record(NULL:::"schema".new_job, to_jsonb(j) || jsonb_build_object('after', a.after))
         FROM unnest(kinds, priorities, tenants, dedupe_keys, dedupe_scopes, dedupe_windows_s, run_afters, delays_s,

@@ -226,7 +226,8 @@ CREATE FUNCTION :"schema".try_failed() RETURNS trigger
 DECLARE
     job record;
 BEGIN
-    FOR job IN SELECT j.kind, j.tenant FROM :"schema".jobs AS j WHERE j.id = NEW.job_id AND :unindexed(j.state) <> 'failed' LOOP
+    FOR job IN SELECT j.kind, :short_tenant(j.tenant) AS tenant FROM :"schema".jobs AS j
+               WHERE j.id = NEW.job_id AND :unindexed(j.state) <> 'failed' LOOP
         PERFORM :"schema".count_failure(NEW.job_id, NEW.epoch, job.kind, job.tenant, NEW.fingerprint, NEW.error_class,
                                    NEW.error, NEW.ended_at, false);
         INSERT INTO :"schema".ended_changes (finished_at, jobs, charted, kind, state, tenant, retried)
@@ -270,13 +271,13 @@ BEGIN
     -- The limits are CHAIN_MAX and PAYLOAD_BYTES_MAX of rota.queue.failures.
     IF handler IS NOT NULL AND NEW.payload #> '{payload,payload,failed_at}' IS NULL THEN
         omitted := octet_length(NEW.payload::text) > 1048576;
-        SELECT e.id INTO added FROM :"schema".enqueue(
+        added := :"schema".add_plain_job(
             handler,
             failure || jsonb_build_object('payload', CASE WHEN NOT omitted THEN NEW.payload END,
                                           'payload_omitted', omitted),
             priority => NEW.priority, tenant => NEW.tenant, trace => NEW.trace, parent_id => NEW.id,
             -- A time that a test has set is passed on. Otherwise, ids follow the clock and not the transaction's start.
-            at => nullif(NEW.finished_at, now())) AS e;
+            at => nullif(NEW.finished_at, now()));
         UPDATE :"schema".open_jobs AS o SET tenant_from = NEW.tenant_from, baggage = NEW.baggage
         WHERE o.id = added AND num_nonnulls(NEW.tenant_from, NEW.baggage) > 0;
         UPDATE :"schema".tries AS t SET undo_jobs = t.undo_jobs || added WHERE t.job_id = NEW.id AND t.epoch = NEW.lease_epoch;

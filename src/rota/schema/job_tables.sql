@@ -253,6 +253,7 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 -- cancelled job may still be running. ended_with_dependency says that Rota has cancelled it because a job in its `after`
 -- did not succeed, and null means false. Only such a job keeps expires_at and expires_s.
 -- These triggers follow the table's rows:
+--   shorten_tenant                                                   Lets a job end whose tenant would not fit an index.
 --   job_failed, celery_job_ended                                     Count and report a job that has not succeeded.
 --   rollup_insert, rollup_update, rollup_delete, rollup_truncate     Correct the statistics that have already been counted.
 --   jobs_deleted, steps_follow, messages_follow, streams_follow,     Delete or reopen what belongs to a job that is deleted

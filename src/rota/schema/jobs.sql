@@ -187,7 +187,7 @@ BEGIN
 END
 $$;
 
--- Whether a job may be stored. If not, refuse_job raises the reason.
+-- Whether a job can be stored. If not, refuse_job raises the reason. The public functions also call check_job.
 CREATE FUNCTION :"schema".job_ok(
     kind text, payload jsonb, dedupe_key text, dedupe_scope text, run_after timestamptz, delay_s double precision,
     max_tries integer, place text, dedupe_window_s double precision
@@ -301,6 +301,14 @@ CREATE FUNCTION :"schema".enqueue_many(kinds text[], payloads jsonb[], prioritie
     RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql
     SET plan_cache_mode = force_generic_plan AS $function$
 BEGIN
+    PERFORM :"schema".check_lengths(
+        cardinality(kinds), cardinality(payloads), cardinality(priorities), cardinality(tenants), cardinality(dedupe_keys),
+        cardinality(dedupe_scopes), cardinality(run_afters), cardinality(delays_s), cardinality(max_tries),
+        cardinality(traces), cardinality(places), cardinality(execution_ids), cardinality(parent_ids),
+        cardinality(batch_ids), cardinality(dedupe_windows_s), cardinality(timeouts_s));
+    PERFORM :"schema".check_job(j.ordinality, j.payload, j.priority, j.tenant, j.scope, j.run_after, j.delay_s, j.trace)
+    FROM unnest(payloads, priorities, tenants, dedupe_scopes, run_afters, delays_s, traces) WITH ORDINALITY
+        AS j(payload, priority, tenant, scope, run_after, delay_s, trace);
     RETURN QUERY SELECT * FROM :"schema".add_jobs(ARRAY(
         -- The nulls are the attributes from after to key_rate_s.
         SELECT ROW(j.*, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL):::"schema".new_job
@@ -323,10 +331,6 @@ CREATE FUNCTION :"schema".enqueue(
 )
     LANGUAGE plpgsql VOLATILE AS $function$
 #variable_conflict use_variable
-DECLARE
-    clock timestamptz := coalesce(at, now());
-    due   timestamptz;
-    us    bigint;
 BEGIN
     IF dedupe_key IS NOT NULL OR dedupe_scope IS NOT NULL THEN
         SELECT job.id, job.created
@@ -338,10 +342,28 @@ BEGIN
         INTO id, created;
         RETURN;
     END IF;
-    IF NOT :"schema".job_ok(kind, payload, dedupe_key, dedupe_scope, run_after, delay_s, max_tries, place,
-                            dedupe_window_s) THEN
-        PERFORM :"schema".refuse_job(1, kind, payload, dedupe_key, dedupe_scope, run_after, delay_s, max_tries, place,
-                                     dedupe_window_s);
+    PERFORM :"schema".check_job(1, payload, priority, tenant, NULL, run_after, delay_s, trace);
+    id := :"schema".add_plain_job(kind, payload, priority, tenant, max_tries, trace, parent_id, timeout_s, at, run_after,
+                                  delay_s, place, execution_id, batch_id, dedupe_window_s);
+    created := true;
+END
+$function$;
+
+-- Adds one job without a key, and returns its id. Unlike enqueue, it refuses only what cannot be stored.
+CREATE FUNCTION :"schema".add_plain_job(kind text, payload jsonb, priority integer, tenant text,
+    max_tries integer DEFAULT NULL, trace text DEFAULT NULL, parent_id uuid DEFAULT NULL,
+    timeout_s double precision DEFAULT NULL, at timestamptz DEFAULT NULL, run_after timestamptz DEFAULT NULL,
+    delay_s double precision DEFAULT NULL, place text DEFAULT NULL, execution_id text DEFAULT NULL,
+    batch_id uuid DEFAULT NULL, dedupe_window_s double precision DEFAULT NULL, OUT id uuid)
+    LANGUAGE plpgsql VOLATILE AS $function$
+#variable_conflict use_variable
+DECLARE
+    clock timestamptz := coalesce(at, now());
+    due   timestamptz;
+    us    bigint;
+BEGIN
+    IF NOT :"schema".job_ok(kind, payload, NULL, NULL, run_after, delay_s, max_tries, place, dedupe_window_s) THEN
+        PERFORM :"schema".refuse_job(1, kind, payload, NULL, NULL, run_after, delay_s, max_tries, place, dedupe_window_s);
     END IF;
     IF timeout_s IS NOT NULL THEN
         PERFORM :"schema".check_timeout(1, timeout_s);
@@ -351,7 +373,6 @@ BEGIN
     us := date_part('epoch', coalesce(at, clock_timestamp())) * 1000000;
     id := lpad(to_hex((us / 1000) << 16 | 28672 | (us % 1000) * 4096 / 1000), 16, '0')
           || right(replace(gen_random_uuid()::text, '-', ''), 16);
-    created := true;
     INSERT INTO :"schema".open_jobs
         (id, kind, payload, priority, tenant, run_after, max_tries, trace, place, execution_id, parent_id, batch_id,
          created_at, timeout_s)
@@ -766,16 +787,16 @@ BEGIN
 END
 $$;
 
--- Adds one job, which is a new_job as JSON. The function enqueue is faster for the options that it has.
+-- Adds one job, which is a new_job as JSON. add_plain_job is faster for the options that it has.
 CREATE FUNCTION :"schema".add_job(options jsonb, payload jsonb, at timestamptz, OUT id uuid, OUT created boolean)
     LANGUAGE plpgsql AS $function$
 DECLARE
     job :"schema".new_job := jsonb_populate_record(NULL:::"schema".new_job, options);
 BEGIN
     IF jsonb_strip_nulls(options) - '{kind,priority,tenant,max_tries,trace,parent_id,timeout_s}'::text[] = '{}' THEN
-        SELECT e.id, e.created INTO id, created FROM :"schema".enqueue(
-            job.kind, payload, job.priority, job.tenant, max_tries => job.max_tries, trace => job.trace,
-            parent_id => job.parent_id, timeout_s => job.timeout_s, at => at) AS e;
+        id := :"schema".add_plain_job(job.kind, payload, job.priority, job.tenant, job.max_tries, job.trace, job.parent_id,
+                                      job.timeout_s, at);
+        created := true;
     ELSE
         SELECT e.id, e.created INTO id, created FROM :"schema".add_jobs(ARRAY[job], ARRAY[payload], at) AS e;
     END IF;

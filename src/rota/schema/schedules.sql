@@ -192,6 +192,7 @@ DECLARE
         WHEN kind IS NULL OR length(kind) NOT BETWEEN 1 AND 200 OR starts_with(kind, 'rota.')
             THEN 'has no usable kind: give a name of 1 to 200 characters that does not begin with rota.'
         WHEN payload IS NULL OR octet_length(payload::text) > 262144 THEN 'needs a payload of at most 256 KiB'
+        WHEN :"schema".json_problem(payload) IS NOT NULL THEN 'has a payload that ' || :"schema".json_problem(payload)
         WHEN (cron IS NULL) = (every_s IS NULL) THEN 'needs exactly one of cron and every_s'
         WHEN every_s NOT BETWEEN 1 AND 315576000 THEN 'has an every_s outside 1 to 315576000 (ten years)'
         WHEN cron IS NULL AND tz IS NOT NULL THEN 'has an interval, which is elapsed time: leave out tz'
@@ -206,8 +207,9 @@ DECLARE
         WHEN queue !~ '^[a-z0-9_.:@/-]{1,100}$' OR queue = 'all'
             THEN 'has an invalid queue: use 1 to 100 lowercase letters, digits and _ - . : @ /, but not all'
         WHEN expires_s NOT BETWEEN 1 AND 315576000 THEN 'has an expires_s outside 1 to 315576000 (ten years)'
-        WHEN jsonb_typeof(metadata) <> 'object' OR octet_length(metadata::text) > 7168 OR metadata ? 'schedule'
-            THEN 'needs metadata that is an object of at most 7 KiB, without the key schedule'
+        WHEN jsonb_typeof(metadata) <> 'object' OR octet_length(metadata::text) > 7168 OR metadata ?| '{schedule,$notes}'
+            THEN 'needs metadata that is an object of at most 7 KiB, without the keys schedule and $notes'
+        ELSE 'has metadata that ' || :"schema".json_problem(metadata)
     END;
 BEGIN
     IF fault IS NOT NULL THEN

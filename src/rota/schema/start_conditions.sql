@@ -70,14 +70,18 @@ CREATE FUNCTION :"schema".enqueue_with(kind text, payload jsonb DEFAULT '{}'::js
     OUT created boolean) RETURNS record
     LANGUAGE plpgsql AS $function$
 BEGIN
-    IF jsonb_typeof(metadata) <> 'object' OR octet_length(metadata::text) > 8192 THEN
+    IF jsonb_typeof(metadata) <> 'object' OR octet_length(metadata::text) > 8192 OR metadata ? '$notes' THEN
         RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-            MESSAGE = 'rota: a job of this enqueue has invalid metadata: give a JSON object of at most 8 KiB';
+            MESSAGE = 'rota: a job of this enqueue has invalid metadata: give a JSON object of at most 8 KiB, without the key $notes';
     ELSIF metadata <> '{}' THEN
-        trace := concat(trace, chr(10), metadata);
+        trace := concat(split_part(trace, chr(10), 1), chr(10), metadata);
     END IF;
     IF dedupe_key IS NOT NULL THEN
         dedupe_scope := coalesce(dedupe_scope, 'open');
+    END IF;
+    PERFORM :"schema".check_job(1, payload, priority, tenant, dedupe_scope, run_after, delay_s, trace);
+    IF after IS NULL AND if_failed <> 'cancel' THEN
+        PERFORM :"schema".check_after(NULL, NULL, ARRAY[if_failed], 1);
     END IF;
     SELECT e.id, e.created INTO id, created
     FROM (SELECT kind, queue, expires_at, expires_s, order_key, limit_key, key_concurrency, key_rate_count, key_rate_s,

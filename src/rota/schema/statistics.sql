@@ -178,7 +178,7 @@ BEGIN
                     WHEN c.finished_at >= hour_from THEN date_bin('1 minute', c.finished_at, 'epoch')
                     WHEN c.finished_at >= day_from THEN date_bin('1 hour', c.finished_at, 'epoch')
                     ELSE date_bin('6 hours', c.finished_at, 'epoch') END AS at,
-               c.tenant, c.kind, c.state, sum(c.jobs) AS jobs,
+               :short_tenant(c.tenant) AS tenant, c.kind, c.state, sum(c.jobs) AS jobs,
                sum(CASE WHEN c.wait_s IS NULL THEN 0 ELSE c.jobs END) AS started,
                coalesce(sum(c.jobs * c.wait_s), 0) AS wait_s, sum(c.retried) AS retried,
                sum(CASE WHEN c.run_s IS NULL THEN 0 ELSE c.jobs END) AS timed, coalesce(sum(c.jobs * c.run_s), 0) AS run_s
@@ -348,7 +348,7 @@ BEGIN
                  min(g.oldest_due_at) AS oldest_due_at, sum(g.retrying) AS retrying, sum(g.suspended) AS suspended,
                  sum(g.keyed) AS keyed, min(g.oldest_keyed_at) AS oldest_keyed_at
           FROM :"schema".queued_groups(began) AS g
-          CROSS JOIN LATERAL (VALUES ('all'), (coalesce('=' || g.tenant, 'none'))) AS s(scope)
+          CROSS JOIN LATERAL (VALUES ('all'), (coalesce('=' || :short_tenant(g.tenant), 'none'))) AS s(scope)
           GROUP BY 1, 2, 3, 4) AS b
     GROUP BY b.scope, b.kind;
     UPDATE :"schema".queued_counts

@@ -104,12 +104,17 @@ BEGIN
     problem := CASE
         WHEN url IS NULL OR length(url) > 2000 OR url !~* '^https?://[^\s/?#@]+([/?#]\S*)?$'
             THEN 'url: use http:// or https://, no user name or password, and at most 2,000 characters'
+        WHEN url ~ '[\x01-\x1f\x7f-\xa0]' THEN 'url: leave out spaces and control characters'
+        WHEN url !~* format('^https?://(\[[0-9a-f:.]+\]|(%1$s\.)*%1$s\.?)(:[0-9]*)?([/?#]|$)', '[^\x01-,./:-@[-^`{-\x7f]+')
+             OR url ~ '^[^/]*//[^/?#]*[a-zA-Z0-9_-]{64}'
+             OR substring(url FROM '^[^/]*//[^/?#]*:([0-9]+)(?:[/?#]|$)')::numeric > 65535
+            THEN 'url: its host or port is missing or malformed'
         WHEN coalesce(cardinality(event_types), 0) NOT BETWEEN 1 AND 100 OR array_ndims(event_types) > 1
              OR EXISTS (SELECT FROM unnest(event_types) AS pattern
                         WHERE pattern IS NULL OR length(pattern) > 200
                            OR pattern !~ '^([A-Za-z0-9_:/-]+\.)*([A-Za-z0-9_:/-]+|\*)$')
             THEN 'event_types: use 1 to 100 patterns such as order.paid, order.* or *'
-        WHEN length(tenant) NOT BETWEEN 1 AND 200
+        WHEN length(tenant) > 200 OR tenant ~ '^\s*$'
             THEN 'tenant: use 1 to 200 characters, or null for the events of all tenants'
         WHEN length(key) NOT BETWEEN 24 AND 64
             THEN 'secret: use whsec_ followed by 24 to 64 bytes in base64, or null to generate one'
@@ -184,9 +189,8 @@ BEGIN
         delivery_id := :"schema".uuid_v7_head(clock, deliveries) || tail;
         job_id := NULL;
         IF target.disabled_at IS NULL OR is_test THEN
-            SELECT job.id INTO job_id
-            FROM :"schema".enqueue('rota.webhook', :"schema".webhook_payload(delivery_id, target.id, type), 15, tenant,
-                                   max_tries => CASE WHEN is_test THEN 1 END) AS job;
+            job_id := :"schema".add_plain_job('rota.webhook', :"schema".webhook_payload(delivery_id, target.id, type), 15,
+                                              tenant, max_tries => CASE WHEN is_test THEN 1 END);
         END IF;
         INSERT INTO :"schema".webhook_event_deliveries (id, target_id, event_id, job_id, state)
         VALUES (delivery_id, target.id, id, job_id, CASE WHEN job_id IS NULL THEN 'held' ELSE 'pending' END);
@@ -214,10 +218,11 @@ DECLARE
             THEN 'event type: use up to 200 letters, digits and the characters _ - : / with dots between the parts'
         WHEN starts_with(lower(type), 'rota.')
             THEN 'event type: types that start with rota. are reserved for Rota''s alerts'
-        WHEN length(tenant) NOT BETWEEN 1 AND 200
+        WHEN length(tenant) > 200 OR tenant ~ '^\s*$'
             THEN 'tenant: use 1 to 200 characters, or null'
-        WHEN octet_length(data::text) > 1048576
-            THEN 'event data: use at most 1 MiB of JSON'
+        WHEN :"schema".exceeds_bytes(data, 524288, false)
+            THEN 'event data: use at most 512 KiB of JSON'
+        ELSE 'event data: it ' || :"schema".json_problem(data)
     END;
 BEGIN
     IF problem IS NOT NULL THEN

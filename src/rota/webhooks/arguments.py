@@ -29,7 +29,7 @@ PATTERNS_MAX: Final = 100
 OWNERS_MAX: Final = 20
 TEXT_MAX: Final = 500
 DATA_BYTES_MAX: Final = 512 * 1024
-"""The most JSON in an event. SQL allows twice as much, because PostgreSQL prints JSON with spaces."""
+"""The most JSON in an event."""
 PAGE_MAX: Final = 1000
 OVERLAP_S_MAX: Final = 365 * 86_400
 RATE_PER_SECOND: Final = (0.0001, 100_000)

@@ -27,7 +27,7 @@ def test_the_limit_is_exact_for_what_postgresql_returns(dsn):
 @pytest.mark.ci
 def test_sql_refuses_a_payload_whose_text_is_too_large(migrated_dsn):
     with psycopg.connect(migrated_dsn) as conn, pytest.raises(psycopg.DataError, match="payload over 32 MiB"):
-        conn.execute("SELECT rota.enqueue('work', %s::jsonb)", [f"[{','.join(['1e131071'] * 260)}]"])
+        conn.execute("SELECT rota.enqueue('work', %s::jsonb)", [f"[{','.join(['1e4000'] * 8500)}]"])
 
 
 def test_a_signal_is_stored_as_text_with_its_negative_exponents():

@@ -195,7 +195,7 @@ async def test_the_queues_of_each_tenant_take_turns(jobs):
     assert "".join(job.tenant for job in claimed) == "xyz" * 8
 
 
-@pytest.mark.parametrize("places", [None, SLOTS], ids=["alone", "shared"])
+@pytest.mark.parametrize("places", [None, pytest.param(SLOTS, marks=pytest.mark.ci)], ids=["alone", "shared"])
 @pytest.mark.parametrize(("free", "queue", "other"), [(1, "zzz", "z"), (SLOTS, None, "z"), (2, "customer19", None)])
 async def test_a_tenant_with_many_queues_gets_no_more_turns(jobs, places, free, queue, other):
     worker = Worker(jobs)

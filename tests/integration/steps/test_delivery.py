@@ -267,7 +267,7 @@ def nested(levels):
 @pytest.mark.parametrize("function", ["send", "signal"])
 async def test_sql_refuses_only_what_python_cannot_decode(bench, function):
     refused = [nested(3000), nested(1001), '{"a":' * 1001 + "1" + "}" * 1001, "1e5000", '{"a": [1e4300]}', "-1e4299"]
-    accepted = [nested(800), "1e4299", "-1e4298", "1e-5000", f"{10**308}.5", f'"{nested(3000)}{"9" * 5000}"']
+    accepted = [nested(500), "1e4299", "-1e4298", "1e-5000", f"{10**308}.5", f'"{nested(3000)}{"9" * 5000}"']
 
     @bench.app.job
     async def flow(ctx):
@@ -277,7 +277,7 @@ async def test_sql_refuses_only_what_python_cannot_decode(bench, function):
 
     job, send = await bench.app.enqueue(flow), f"SELECT rota.{function}($1, $2, $3::text::jsonb)"
     for value in (*refused, f"{2 * 10**308}.5"):
-        with pytest.raises(asyncpg.InvalidParameterValueError, match=r"1000 levels deep|too many digits"):
+        with pytest.raises(asyncpg.InvalidParameterValueError, match=r"500 levels deep|too many digits"):
             await bench.conn.execute(send, job.id, "0", value)
     for number, value in enumerate(accepted):
         await bench.conn.execute(send, job.id, str(number), value)

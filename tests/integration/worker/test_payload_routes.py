@@ -80,7 +80,8 @@ async def test_a_payload_from_sql_that_is_deeper_than_the_limit_arrives_whole(be
             payload, depth = payload[0], depth + 1
         bench.ran.append(depth)
 
-    job_id = await bench.value("SELECT id FROM rota.enqueue('work', (repeat('[', 12000) || repeat(']', 12000))::jsonb)")
+    payload = "(repeat('[', 12000) || repeat(']', 12000))::jsonb"
+    job_id = await bench.value(f"SELECT rota.add_plain_job('work', {payload}, 0, NULL)")
     async with working(bench.app):
         assert (await bench.ends(job_id, within_s=WAIT_S)).state == "done"
     assert bench.ran == [12000]

@@ -83,6 +83,15 @@
 :clamped(time) =
     least(greatest({time}, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')
 
+-- A tenant's name that fits into every index beside a kind. Release 0.7.0 may have stored longer ones from SQL. Their
+-- digest keeps them apart.
+:short_tenant(name) =
+    CASE WHEN :is_too_long({name}) THEN left({name}, 135) || '~' || encode(sha256(convert_to({name}, 'UTF8')), 'hex')
+         ELSE {name} END
+
+:is_too_long(name) =
+    octet_length({name}) > 1800
+
 -- The uncompressed size of the payload of the job o. `#>` decompresses it.
 :payload_bytes =
     pg_column_size(CASE WHEN pg_column_compression(o.payload) IS NULL THEN o.payload ELSE o.payload #> '{}' END)
@@ -329,8 +338,9 @@
     ), followed AS MATERIALIZED (
         SELECT over.id, added.id AS then_id
         FROM over JOIN counted ON counted.id = over.id CROSS JOIN LATERAL :"schema".add_job(
-            jsonb_build_object('kind', then_kind, 'priority', then_priority, 'tenant', then_tenant, 'trace', then_trace,
-                               'max_tries', then_max_tries, 'parent_id', then_parent_id, 'timeout_s', then_timeout_s)
+            jsonb_build_object('kind', then_kind, 'priority', then_priority, 'tenant', :short_tenant(then_tenant),
+                               'trace', then_trace, 'max_tries', then_max_tries, 'parent_id', then_parent_id,
+                               'timeout_s', then_timeout_s)
             || coalesce(then_conditions, jsonb_build_object()),
             CASE jsonb_typeof(over.then_payload) WHEN 'object' THEN over.then_payload || jsonb_build_object(
                 'batch', jsonb_build_object('id', over.id, 'jobs', over.jobs, 'done', counted.done,

@@ -16,14 +16,11 @@ WITH given AS MATERIALIZED (
                             WHERE o.id = ANY (ARRAY(SELECT given.job_id FROM given WHERE given.open))
                               AND :unindexed(o.state) = 'queued' AND o.run_after > now()
                             FOR UPDATE SKIP LOCKED))
-), ended AS MATERIALIZED (
-    SELECT array_agg(given.id) AS ids, array_agg('rota.webhook'::text) AS kinds, array_agg(15) AS priorities,
-           array_agg(:"schema".webhook_payload(given.id, given.target_id, given.type)) AS payloads,
-           array_agg(given.tenant) AS tenants
-    FROM given WHERE NOT given.open HAVING count(*) > 0
 ), job AS MATERIALIZED (
-    SELECT ended.ids[added.number] AS delivery_id, added.id
-    FROM ended CROSS JOIN :"schema".enqueue_many(ended.kinds, ended.payloads, ended.priorities, ended.tenants) AS added
+    SELECT given.id AS delivery_id,
+           :"schema".add_plain_job('rota.webhook', :"schema".webhook_payload(given.id, given.target_id, given.type), 15,
+                                   given.tenant) AS id
+    FROM given WHERE NOT given.open
 ), again AS (
     UPDATE :"schema".webhook_event_deliveries AS d SET state = 'pending', job_id = job.id, changed_at = now()
     FROM job WHERE d.id BETWEEN job.delivery_id AND job.delivery_id
