@@ -246,6 +246,7 @@ CREATE INDEX open_jobs_webhook ON :"schema".open_jobs
 
 -- ## Upgrades (previous_release.sql)
 -- The trigger check_claim refuses the claims of unsupported workers, and of those that would misread a value.
+-- The trigger check_retention keeps the previous release from deleting jobs before their stored period has passed.
 --   needs, set_aside_for       Unused, and due to be dropped.
 
 -- ## Ended jobs

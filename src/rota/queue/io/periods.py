@@ -9,8 +9,7 @@ from msgspec.structs import astuple, replace
 
 from rota.formats.units import DAY_S
 from rota.io.postgres.database import Database
-from rota.queue.history import periods
-from rota.queue.history.periods import WHOLE_DATABASE, Origin, Period, Wish, changes, longest, wish
+from rota.queue.history.periods import CONFIRM_EVERY_S, WHOLE_DATABASE, Origin, Period, Wish, changes, longest, wish
 from rota.queue.io.statements import queue_statements
 
 
@@ -27,6 +26,7 @@ class StoredPeriods:
         self._sql = queue_statements(database)
         self._wishes = wishes
         self._is_worker = is_worker
+        self._has_stored = False
 
     async def sync(self, *, now: datetime | None = None) -> dict[tuple[str, str], float]:
         """Stores this process's periods, and returns those that apply, in seconds by setting and kind."""
@@ -42,6 +42,7 @@ class StoredPeriods:
             await self._sql.fetch("delete_periods.sql", settings, kinds, keeps_s, seen_at)
         if written or deleted:
             stored, _ = await self._read()
+        self._has_stored = True
         return longest(stored)
 
     async def keep_s(self, setting: str) -> float | None:
@@ -49,13 +50,13 @@ class StoredPeriods:
         return (await self.sync()).get((setting, WHOLE_DATABASE))
 
     async def confirm(self, on_success: Callable[[], None] = lambda: None) -> None:
-        """Stores this process's periods at once, and keeps confirming them unless all are defaults."""
-        while True:
+        """Stores this process's periods if `sync` has not, and keeps confirming them unless all are defaults."""
+        if not self._has_stored:
+            await self.sync()
+        while any(one.origin is not Origin.DEFAULT for one in self._wishes()):
+            await asyncio.sleep(CONFIRM_EVERY_S)
             await self.sync()
             on_success()
-            if all(one.origin is Origin.DEFAULT for one in self._wishes()):
-                return
-            await asyncio.sleep(periods.CONFIRM_EVERY_S)
 
     async def _read(self) -> tuple[list[Period], datetime]:
         rows = await self._sql.fetch("periods.sql")

@@ -575,7 +575,8 @@ class Worker:
             # The renewal connection opens before the pool grows, in case the database has few connections left.
             await heartbeat.connected()
             await release_predecessors(self._database, movable=self._executor.movable_kinds)
-            await self._warm()
+            periods = StoredPeriods(self._database, self._wished_periods, is_worker=True)
+            await self._warm(periods)
             if self._options.ends_process:
                 # In a dedicated process, garbage collections can skip the objects created at import time.
                 gc_tuning.settle()
@@ -587,7 +588,7 @@ class Worker:
                 waits.listening(),
                 using_loop(),
             ):
-                await self._work(waits)
+                await self._work(waits, periods)
         finally:
             try:
                 await self._sign_off(heartbeat)
@@ -615,10 +616,9 @@ class Worker:
             random=self._random,
         )
 
-    async def _work(self, waits: WaitReporter) -> None:
+    async def _work(self, waits: WaitReporter, periods: StoredPeriods) -> None:
         completer_task = asyncio.create_task(self._completer.run())
         failures = HousekeepingFailures()
-        periods = StoredPeriods(self._database, self._wished_periods, is_worker=True)
         pruner = Pruner(self._store, periods, random=self._random, failures=failures)
         webhook_keep_s = partial(periods.keep_s, "webhook_keep_days")
         close_batches = failures.watching("closing batches", self._poll_loop.close_batches)
@@ -729,10 +729,11 @@ class Worker:
                 await self._muting_loop.end()
                 await self._registration.leave()
 
-    async def _warm(self) -> None:
+    async def _warm(self, periods: StoredPeriods) -> None:
         try:
             async with asyncio.timeout(WARM_S):
                 await self._store.warm(self.holder, connections=BUSY_CONNECTIONS)
+                await periods.sync()
         except Exception as error:
             # The loops will hit the same error, log it and retry.
             log.info("the worker starts with cold connections", error=str(error) or type(error).__name__)
