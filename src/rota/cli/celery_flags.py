@@ -15,8 +15,8 @@ from rota.settings.fields import CHECKS
 LIKELY_KIB: Final = 10_000
 """From this number on, a memory limit without a unit was probably written for Celery."""
 _NOT_NEEDED: Final = "rota worker does not need it."
-_REFUSED: Final = ("--detach", "--uid", "--gid")
-"""Ignoring these would block the calling script, or run the tasks with more privileges."""
+_REFUSED: Final = ("--detach", "--uid", "--gid", "--purge")
+"""Ignoring these would block the calling script, run the tasks with more privileges, or run those to be discarded."""
 _REFUSED_POOLS: Final = ("gevent", "eventlet", "custom")
 """Their concurrency would become hundreds of processes."""
 _SECONDS: Final = checks.seconds(0, 365 * 86_400)
@@ -50,7 +50,7 @@ _FLAGS: Final = {
     "--scheduler": _Flag(),
     "--autoscale": _Flag("", _maximum, "rota worker grows to the maximum. Run celery worker for a pool that shrinks."),
     "--task-events": _Flag("-E --events", None, NEEDS_CELERYS_WORKER),
-    "--purge": _Flag("--discard", None, NEEDS_CELERYS_WORKER),
+    "--purge": _Flag("--discard", None),
     "--prefetch-multiplier": _Flag(warning=NEEDS_CELERYS_WORKER),
     "--heartbeat-interval": _Flag(warning=NEEDS_CELERYS_WORKER),
     "--pool-start-method": _Flag(warning=NEEDS_CELERYS_WORKER),

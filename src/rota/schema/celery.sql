@@ -47,12 +47,12 @@ CREATE TABLE :"schema".celery_bindings (
     holder text,  -- of a temporary queue: the connection that renews the row; otherwise empty
     exchange_type text NOT NULL,  -- direct, topic or fanout
     expires_at timestamptz,  -- null: never. Without a holder, it is the time at which the queue was deleted.
-    old_broker text NOT NULL DEFAULT '',  -- of the program that has declared it last, as in celery_old_brokers
+    old_broker text NOT NULL DEFAULT '',  -- unused; see previous_release.sql
     PRIMARY KEY (exchange, routing_key, queue, holder)
 );
 CREATE INDEX celery_bindings_current ON :"schema".celery_bindings (exchange) WHERE holder <> '' OR expires_at IS NULL;
 
--- The brokers that the settings of live workers still name. Two of them may be two deployments that share this schema.
+-- The broker that the settings of this schema's programs still name. A program that names another one is refused.
 CREATE TABLE :"schema".celery_old_brokers (
     description text PRIMARY KEY,  -- its server, its database number or virtual host, and its key prefix
     seen_at timestamptz NOT NULL
@@ -63,7 +63,7 @@ CREATE UNLOGGED TABLE :"schema".celery_subscriptions (
     address text PRIMARY KEY,
     exchange text,  -- null: a worker without remote control
     pattern text NOT NULL,  -- a regular expression for the routing key
-    node text,  -- of a celery worker, as are the next two
+    node text,  -- of a celery worker or a celery beat. The next two are those of a worker.
     queues text[],
     holders text[],
     expires_at timestamptz NOT NULL

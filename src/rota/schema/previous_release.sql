@@ -27,6 +27,7 @@ CREATE TRIGGER check_claim BEFORE UPDATE OF lease_epoch ON :"schema".open_jobs F
 --   open_jobs.needs, ended_jobs.needs   Its check_claim reads the first, and its routines copy whole rows.
 --   open_jobs.set_aside_for             Likewise part of those rows. Django's fixtures can contain all three columns.
 --   servers.settings_digest             Its workers write it.
+--   celery_bindings.old_broker          Its senders write and read it.
 --   gateways.lists_runners              Its gateways write it.
 --   the rows of retention               Its workers write them, and previous_periods.sql reads them.
 --   the rows of bulk_actions            Its consoles add them. Move them to all_bulk_actions, and keep the empty table.

@@ -1,52 +1,59 @@
-"""Two Celery deployments with `broker_transport` share a schema and a topic exchange, and each has its own queue."""
+"""A deployment that its old broker has separated from another does not start in the other's schema."""
 
 import sys
 
 import pytest
 
-from tests.integration.programs import run
+import rota
+from tests.integration.celery_apps.rig import CELERY, Shop, url_of
+from tests.integration.programs import ROTA
 
-WARNING = "also goes to another deployment"
-LIVE = {"QUEUE": "live", "OLD_URL": "redis://:s3cret@127.0.0.1/0"}
-PROGRAM = """
-    import os
-    from celery import Celery
-
-    app = Celery()
-    app.conf.update(
-        broker_url=os.environ["OLD_URL"],
-        broker_transport="rota.contrib.celery:Transport",
-        task_default_queue=os.environ["QUEUE"],
-        task_default_exchange="tasks",
-        task_default_exchange_type="topic",
-        task_default_routing_key="task.default",
-    )
-
-    @app.task
-    def charge():
-        pass
-"""
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+PREFIX = {"broker_transport_options": {"global_keyprefix": "staging"}}
+COMMANDS = {
+    "sender": (sys.executable, "-c", "import shop; shop.echo.delay(1)"),
+    "rota worker": (*ROTA, "worker", "shop:app"),
+    "celery worker": (*CELERY, "worker", "-P", "solo"),
+}
 
 
-def send_twice(site, environ):
-    """Returns the queues that the tasks have reached, and the sender's log."""
-    site.sql("DELETE FROM rota.open_jobs")
-    code = "from shop import charge; charge.delay(); charge.delay()"
-    done = run([sys.executable, "-c", code], folder=site.folder, environ=site.environ | environ)
-    assert done.status == 0, done.err
-    return [queue for (queue,) in site.sql("SELECT DISTINCT queue FROM rota.jobs ORDER BY 1")], done.err
+def send(folder, dsn, prefix, **parameters):
+    options = {"global_keyprefix": prefix}
+    with Shop.on_url(folder, dsn, broker_url=url_of(dsn, **parameters), broker_transport_options=options) as shop:
+        shop.s("echo", prefix).delay()
+        return shop
 
 
-def test_a_sender_warns_once_if_its_task_reaches_the_queue_of_another_old_broker(site):
-    site.write(PROGRAM, header="")
-    assert send_twice(site, {"QUEUE": "staging", "OLD_URL": "redis://:s3cret@127.0.0.1/2"}) == (["staging"], "")
-    queues, log = send_twice(site, LIVE)
-    assert (queues, log.count(WARNING)) == (["live", "staging"], 1)
-    assert "?schema=NAME" in log and "s3cret" not in log
+def test_a_key_prefix_needs_a_schema_that_no_other_prefix_uses(tmp_path, migrated_dsn):
+    with pytest.raises(rota.SettingsError, match="global_keyprefix separates no deployments"):
+        send(tmp_path, migrated_dsn, "live")
+    shop = send(tmp_path, migrated_dsn, "live", schema="rota")
+    with pytest.raises(rota.SettingsError, match="in use with global_keyprefix=live"):
+        send(tmp_path, migrated_dsn, "staging", schema="rota")
+    # Its programs have stopped, but it has left a task.
+    shop.sql("UPDATE rota.celery_old_brokers SET seen_at = now() - interval '1 day' RETURNING 1")
+    with pytest.raises(rota.SettingsError, match="in use with global_keyprefix=live"):
+        send(tmp_path, migrated_dsn, "staging", schema="rota")
+    assert len(shop.sql("DELETE FROM rota.open_jobs RETURNING 1")) == 1
+    send(tmp_path, migrated_dsn, "staging", schema="rota")
+    assert shop.sql("SELECT description FROM rota.celery_old_brokers") == [("global_keyprefix=staging",)]
 
 
 @pytest.mark.ci
-def test_two_services_of_one_old_broker_get_the_task_without_a_warning(site):
-    site.write(PROGRAM, header="")
-    send_twice(site, {"QUEUE": "audit", "OLD_URL": "redis://audit:other@127.0.0.1:6379"})
-    assert send_twice(site, LIVE) == (["audit", "live"], "")
+@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("conf", [PREFIX, {"broker_url": "redis://:s3cret@127.0.0.1:1/2"}], ids=["prefix", "database"])
+def test_no_program_of_another_deployment_starts(tmp_path, migrated_dsn, command, conf):
+    with Shop(tmp_path, migrated_dsn) as live:
+        live.python("echo.delay('live')")
+    with Shop(tmp_path, migrated_dsn, **conf) as staging:
+        done = staging.run(*COMMANDS[command])
+    assert done.status != 0 and "?schema=NAME" in done.err and "s3cret" not in done.err
+    assert staging.sql("SELECT state, tries FROM rota.jobs") == [("queued", 0)]
+
+
+@pytest.mark.ci
+def test_two_services_of_one_old_broker_share_the_schema(tmp_path, migrated_dsn):
+    for url in ("redis://:s3cret@127.0.0.1/0", "redis://audit:other@127.0.0.1:6379"):
+        with Shop(tmp_path, migrated_dsn, broker_url=url) as shop:
+            shop.python("echo.delay(1)")
+    assert len(shop.sql("TABLE rota.jobs")) == 2

@@ -14,6 +14,7 @@ from kombu.common import Broadcast
 from kombu.compat import Consumer
 from kombu.transport.virtual import UndeliverableWarning
 
+from rota.contrib.celery.messages import queue_name
 from rota.contrib.celery.worker import housekeeping
 from rota.contrib.celery.worker.node import Node
 from tests.integration.celery_apps.rig import Shop, outcome, url_of
@@ -183,7 +184,7 @@ def test_a_consumer_follows_its_prefetch_count_priorities_expiry_and_pauses(shop
         assert drained() == [0, 1, 2]
         held[1].ack(multiple=True)
         for command, expected in (("pause", [0, 1, 2]), ("resume", [0, 1, 2, 3, 4])):
-            assert shop.run(*ROTA, command, "--queue", "indexer", "--dsn", shop.dsn).status == 0
+            assert shop.run(*ROTA, command, "--queue", queue_name("Indexer"), "--dsn", shop.dsn).status == 0
             assert drained() == expected
     assert states(shop) == ["queued", "done", "queued", "queued", "queued", "done"]
 

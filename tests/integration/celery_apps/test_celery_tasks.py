@@ -18,6 +18,7 @@ from kombu.utils import json as kombu_json
 
 import rota
 from bench.everyday.redis_server import private_redis
+from rota.contrib.celery.messages import queue_name
 from tests.integration.celery_apps.rig import CELERY, Shop, outcome
 from tests.integration.programs import ROTA, WAIT_S, until
 from tests.postgres_servers import unavailable
@@ -99,7 +100,7 @@ def test_a_retry_that_cannot_be_a_try_is_a_new_job(shop, action, first):
 
 def test_a_retry_has_its_delay_and_its_queue(shop):
     result = shop.s("early", "retry later").delay()
-    until(lambda: shop.jobs(result)[0].queue == "slow", "the retry")
+    until(lambda: shop.jobs(result)[0].queue == queue_name("Slow"), "the retry")
     (job,) = shop.jobs(result)
     assert (job.state, result.state, round((job.run_after - job.started_at) / timedelta(hours=1))) == (
         "queued",
@@ -246,7 +247,7 @@ def test_routes_the_length_of_a_queue_and_purging(shop):
     for queue in (Queue("Video", media, "video.#"), Queue("image", media, "image.#"), Broadcast("everyone")):
         shop.app.amqp.queues.add(queue)
     result = shop.s("early", "ok").apply_async(exchange="media", routing_key="video.cut")
-    assert [job.queue for job in shop.jobs(result)] == ["video"]
+    assert [job.queue for job in shop.jobs(result)] == [queue_name("Video")]
     with pytest.raises(rota.EnqueueError, match="routing key 'sound'"):
         shop.s("early", "ok").apply_async(exchange="media", routing_key="sound")
     assert shop.jobs(shop.s("early", "ok").apply_async(queue="everyone")) == []

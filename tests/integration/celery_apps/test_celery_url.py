@@ -34,13 +34,11 @@ def test_the_url_is_the_only_setting(tmp_path, dsn):
             replies = [inspect.stats(), inspect.conf(), inspect.conf(with_defaults=True), inspect.report()]
             assert all("application_name" not in str(reply) and "rota" in str(reply) for reply in replies)
             shown = worker.out + worker.err + str(replies) + repr(shop.app.connection()) + repr(shop.app.backend)
-        # Older versions of kombu leave out the query.
         report = shop.run(*CELERY, "report")
-        assert report.status == 0
-        assert ("celery report shows a password" in shown) == ("s3cret" in report.out)
+        assert report.status == 0 and "s3cret" not in report.out
         assert shop.events("echo") == ["9", "3", "0"]
         assert "?schema=shop" in shown and "s3cret" not in shown
-        assert pickle.loads(pickle.dumps(results[3])).backend.url == url
+        assert pickle.loads(pickle.dumps(results[3])).backend._broker.address.matches(shop.app.backend._broker.address)
 
 
 def test_other_programs_get_the_alias_and_nothing_else(tmp_path):
@@ -139,26 +137,6 @@ def test_an_outage_does_not_fail_over_to_the_old_broker(tmp_path, migrated_dsn, 
         psql(dsn, f"ALTER DATABASE {name} ALLOW_CONNECTIONS true")
         assert sender.status() == 0
         shop.saw("echo", "7")
-
-
-@pytest.mark.ci
-def test_deployments_that_the_old_broker_kept_apart_warn(tmp_path, migrated_dsn):
-    def deployment(name, **conf):
-        (tmp_path / name).mkdir()
-        return Shop(tmp_path / name, migrated_dsn, **conf)
-
-    with (
-        deployment("live", broker_url="redis://:s3cret@127.0.0.1:1/0").celery_worker("-P", "solo") as live,
-        deployment("same", broker_url="redis://127.0.0.1:1").worker() as same,
-    ):
-        assert "?schema=" not in live.err + same.err
-        with (
-            deployment("second", broker_url="redis://127.0.0.1:1/2").worker() as second,
-            deployment("prefix", broker_transport_options={"global_keyprefix": "eu"}).worker() as prefix,
-        ):
-            for worker in (live, second, prefix):
-                worker.says("another deployment shares this schema", count=2)
-                assert "?schema=NAME" in worker.err and "s3cret" not in worker.err
 
 
 def test_the_length_of_a_queue(tmp_path, migrated_dsn):

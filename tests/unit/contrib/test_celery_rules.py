@@ -2,6 +2,7 @@
 
 from itertools import combinations
 from random import Random
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
@@ -11,11 +12,16 @@ from rota.contrib.celery import passwords
 from rota.contrib.celery.address import Options, read
 from rota.contrib.celery.consumer.ending import UNSEEN, decide
 from rota.contrib.celery.consumer.protocol import Ended
+from rota.contrib.celery.messages import plain_name, queue_name, stem_of
+from rota.contrib.celery.messaging.adoption import destination
+from rota.contrib.celery.messaging.bindings import Binding
 from rota.contrib.celery.old_broker import OldBroker
 from rota.contrib.celery.settings import ignored_by_celery_worker, not_honoured, queue_order
 from rota.contrib.celery.worker import outcomes
+from rota.errors import SettingsError
 from rota.model.lease import Lease
 from rota.queue.declarations.kind_settings import KindSettings
+from rota.queue.declarations.queues import is_queue_name
 from rota.queue.job import ClaimedJob
 from rota.settings import Settings
 from rota.worker.children.child_messages import RunEnded
@@ -123,12 +129,6 @@ def test_priority_steps_asks_for_the_order_only_if_it_is_missing(url, options, i
     assert reasons(url, **options) == ""
 
 
-@pytest.mark.parametrize(("url", "is_asked"), [("rota://db/shop", True), ("rota://db/shop?schema=eu", False)])
-def test_a_key_prefix_asks_for_a_schema_only_if_it_is_missing(url, is_asked):
-    reason = reasons(url, global_keyprefix="eu")
-    assert ("Remove it" in reason, "?schema=" in reason) == (True, is_asked)
-
-
 def test_the_other_warnings_name_what_ends_them():
     assert "round_robin, priority, sorted" in reasons("rota://", queue_order_strategy="fifo")
     assert "rota:// URL" in reasons("redis://old/2") and "rota:// URL" in reasons("sqs://")
@@ -144,8 +144,7 @@ def test_the_other_warnings_name_what_ends_them():
         ("redis://:s3cret@a/0", "rediss://me:other@a:6379?socket_timeout=1", False),
         ("amqp://me:s3cret@a//", "pyamqp://a:5672/%2f", False),
         ("redis://[::1]", "redis://[::1]:6379/", False),
-        ("redis://a", "rota://db/shop", False),
-        ("redis://a", "postgresql://me:s3cret@db/shop", False),
+        ("rota://db/shop", "postgresql://me:s3cret@db/shop", False),
         ("redis://a/1", "redis://a/2", True),
         ("redis://a", "redis://a:6380", True),
         ("redis://a", "amqp://a", True),
@@ -156,8 +155,7 @@ def test_the_other_warnings_name_what_ends_them():
 )
 def test_old_brokers_differ_by_their_place_and_not_by_its_spelling(one, other, differ):
     one, other = OldBroker.of(one, {}), OldBroker.of(other, {})
-    assert one.differs_from(other.with_port().description) is other.differs_from(one.with_port().description) is differ
-    assert differ or not (one.differs_from(other.description) or other.differs_from(one.description))
+    assert (one.spellings[-1] not in other.spellings) is (other.spellings[-1] not in one.spellings) is differ
     assert "s3cret" not in one.description + other.description
 
 
@@ -177,18 +175,63 @@ def test_a_report_loses_the_secrets_of_its_urls_and_nothing_else(url):
     assert passwords.hidden(report(url)) == report(url.partition("://")[0] + "://db/shop")
 
 
+@pytest.mark.parametrize("source", ["setting", "prefixed setting", "environment"])
 @pytest.mark.parametrize(
-    "backend",
+    "url",
     [
-        "rota://db/shop?password=s3cret",
+        "rota://db/shop?password=s3cret&schema=eu",
+        "rota://me@a:1,b:2/shop?password=s3cret%3B%2C&options=-c%20x%3D1",
         "rota://me:other@db/shop?sslpassword=s3cret",
-        "rota://me:s3cret?@db/shop",
-        "rota://shop:shop@db/shop",
+        "rota://me:s3cret?#@db/shop",
         "rota://me:s3cret@db/shop",
-        "rota.contrib.celery:Backend",
-        None,
     ],
 )
-def test_the_warning_about_celery_report_agrees_with_the_report(backend):
-    celery = celery_with(broker_url="rota://me:s3cret@db/shop?sslpassword=s3cret", result_backend=backend)
-    assert passwords.is_reported(backend) == ("s3cret" in celery.bugreport())
+def test_celery_report_has_no_secret_and_the_urls_keep_their_meaning(monkeypatch, source, url):
+    conf = {"broker_url": url, "result_backend": url}
+    prefixed = {f"CELERY_{name.upper()}": value for name, value in conf.items()}
+    celery = Celery(set_as_current=False, fixups=[])
+    if source == "environment":
+        for name, value in prefixed.items():
+            monkeypatch.setenv(name, value)
+    elif source == "setting":
+        celery.config_from_object(conf)
+    else:
+        of_rota = {"ROTA_DSN": "host=db password=s3cret", "ROTA": {"dsn": url}}
+        celery.config_from_object(SimpleNamespace(**prefixed, **of_rota), namespace="CELERY")
+    report = celery.bugreport()
+    assert "transport:rota" in report and "s3cret" not in report
+    address = read(url, {})[0]
+    assert celery.backend._broker.address.matches(address) and celery.connection().transport.broker.address == address
+
+
+def test_a_backend_whose_secret_cannot_be_hidden_is_refused():
+    celery = celery_with(broker_url="rota://", result_backend="rota://db/shop?sslpassword=s3cret")
+    with pytest.raises(SettingsError, match="service file"):
+        _ = celery.backend
+
+
+def test_each_queue_has_a_valid_name_of_its_own():
+    kept = ["mail", "t-ab3x", "all_", "__", "celery@host.dq2", "x" * 100]
+    changed = ["Mail", "MAIL", "t-aB3x", "t-Ab3X", "all", "東京", "大阪", "a b", "a,b", "x" * 101, "X" * 101, "\ud800"]
+    names = list(map(queue_name, kept + changed))
+    assert names[: len(kept)] == kept and len(set(names)) == len(names)
+    assert all(is_queue_name(name) and queue_name(name) == name for name in names)
+    assert (queue_name("Mail"), stem_of(queue_name("Mail")), stem_of("mail")) == ("mail--07ed6ccf6bf6", "mail", None)
+
+
+@pytest.mark.parametrize(
+    ("route", "bound", "is_adopted"),
+    [
+        (("", "Mail"), ["mail"], True),
+        (("", "MAIL"), [], False),
+        (("", "mail"), [], False),
+        (("", "elsewhere"), ["Mail"], True),
+        (("", "elsewhere"), ["Mail", "mail"], False),
+        (("events", "Mail"), ["Mail", "mail"], True),
+        (("events", "MAIL"), ["Mail", "MAIL"], False),
+        (("events", "mail"), ["Mail", "mail"], False),
+    ],
+)
+def test_a_job_under_a_plain_name_follows_its_route(route, bound, is_adopted):
+    bindings, own = [Binding("events", name, name, "direct") for name in bound], queue_name("Mail")
+    assert destination(plain_name("Mail"), route, [own], bindings) == (own if is_adopted else None)

@@ -72,6 +72,11 @@ def _parsed(url: str) -> tuple[Address, str, dict[str, str]]:
     return Address(url if scheme in ("postgres", "postgresql") else None), scheme, {}
 
 
+def names_schema(url: str | None) -> bool:
+    """Returns whether a broker's URL has the parameter `schema`."""
+    return "schema" in _parsed(url or "")[2]
+
+
 def shown(url: str | None, *, with_password: bool) -> str:
     """Returns a broker's or a backend's URL for banners and logs."""
     if not (url and dsns.is_broker_url(url)):
@@ -81,6 +86,13 @@ def shown(url: str | None, *, with_password: bool) -> str:
     address, _, parameters = _parsed(url)
     server = show_dsn(address.dsn).partition("://")[2] if address.dsn else ""
     return f"rota://{server}" + (f"?schema={address.schema}" if "schema" in parameters else "")
+
+
+def requires_tls(target: Target) -> bool:
+    """Returns whether no connection to a database crosses a network without TLS."""
+    parameters = resolve(target.dsn)
+    is_local = all(host.is_socket for host in dsns.hosts_of(parameters))
+    return is_local or parameters["sslmode"] in ("require", "verify-ca", "verify-full")
 
 
 def place_of(target: Target) -> object:

@@ -17,15 +17,17 @@ from celery.result import GroupResult, ResultSet, allow_join_result
 from celery.utils.log import get_logger
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
-from rota.contrib.celery import address
+from rota.contrib.celery import address, passwords
 from rota.contrib.celery.broker import Broker, broker_of_results, sent_once
-from rota.errors import DatabaseAway
+from rota.errors import DatabaseAway, SettingsError
 from rota.io import patches
 from rota.reflection.lazy_attribute import lazy_attribute
 
 POLL_S_MIN: Final = 0.0005
 POLL_S_MAX: Final = 0.5
 """Between these, a waiting caller polls after a tenth of the time that it has waited."""
+CHORD_S: Final = 30 * 86_400
+"""How long prune.sql keeps a chord of which no part returns."""
 ON_RETURN: Final = ContextVar[Callable[[str], None] | None]("rota_celery_on_return", default=None)
 """In Celery's own worker: receives the ID of a task that has returned, before its result is stored."""
 
@@ -35,10 +37,16 @@ log = get_logger("celery.backends.rota")
 class Backend(KeyValueStoreBackend):
     """Stores Celery's results in Rota's database. Celery selects it for a `result_backend` of `rota://…`."""
 
-    supports_autoexpire = supports_native_join = True
+    supports_autoexpire = supports_native_join = supports_failure_expires = supports_result_compression = True
 
     def __init__(self, *args: Any, url: str | None = None, **options: Any) -> None:
         super().__init__(*args, url=url, **options)
+        passwords.refuse_if_reported(self.app)
+        chord_s = self.app.conf.get("result_chord_expires")
+        if chord_s is not None and not 0 < self.prepare_expires(chord_s) <= CHORD_S:
+            raise SettingsError(
+                "Rota's result backend deletes a chord after 30 days without progress. Remove result_chord_expires."
+            )
         # `get()` calls this before any method of the backend. Each Celery app has its own subclass.
         reason = "keep the timeout of get() during an outage"
         patches.install(

@@ -86,13 +86,16 @@ class Broker:
 
         return conn if (conn := conf.connection()).in_atomic_block else None
 
+    @property
+    def has_database(self) -> bool:
+        """Whether statements have a default database. A test may replace it, or each tenant may have its own."""
+        app = self.app
+        return app._replacement is None and bool(not app.settings.databases or app._router.default())
+
     def check_available(self) -> None:
         """Raises `DatabaseAway` during an outage, unless a send may not need this database's pool."""
-        app = self.app
-        if app._replacement is not None or self.transaction() is not None:
-            return
-        if not app.settings.databases or app._router.default():
-            self._call(lambda: app._client.backend.fetch_sync("SELECT 1", ()))
+        if self.has_database and self.transaction() is None:
+            self._call(lambda: self.app._client.backend.fetch_sync("SELECT 1", ()))
 
     def run[T](self, work: Callable[[Statements], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine function that uses this package's statements, and returns its result."""

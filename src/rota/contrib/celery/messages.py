@@ -5,6 +5,7 @@ number. Its `args` and `kwargs` are a copy for people, which a task gets only if
 """
 
 import base64
+import hashlib
 import json
 import re
 import warnings
@@ -35,7 +36,9 @@ ID: Final = "celery_id"
 READABLE_BYTES_MAX: Final = 64 * 1024
 """Larger arguments are not stored a second time."""
 QUEUE_CHARS_MAX: Final = 100
-"""The longest name of a queue in Rota. A longer one ends in a checksum."""
+"""The longest name of a queue in Rota."""
+DIGEST_CHARS: Final = 12
+"""Among 100,000 names with one stem, two share this many hexadecimal digits with a probability of 0.002%."""
 UNKNOWN_ORDER: Final = (
     "Rota ignores Celery's priorities, because broker_url does not show which come first. In broker_transport_options, "
     'set priority_order to "lowest_first", as on Redis, or to "highest_first", as on RabbitMQ.'
@@ -56,11 +59,25 @@ class Call(Struct, frozen=True, forbid_unknown_fields=True):
 
 @lru_cache(maxsize=256)
 def queue_name(name: str) -> str:
-    """Returns Rota's name for a Celery queue, which may have any characters."""
+    """Returns Rota's name for a Celery queue. If Rota does not allow the name, a digest keeps it apart from others."""
+    if (plain := plain_name(name)) == name:
+        return name
+    digest = hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:DIGEST_CHARS]
+    return f"{plain[: QUEUE_CHARS_MAX - DIGEST_CHARS - 2]}--{digest}"
+
+
+def plain_name(name: str) -> str:
+    """Returns the nearest name that Rota allows, which other queues may share. Release 0.7.0 stores jobs under it."""
     name = re.sub(r"[^a-z0-9_.:@/-]", "_", name.lower())
     if len(name) > QUEUE_CHARS_MAX:
         return f"{name[: QUEUE_CHARS_MAX - 9]}-{zlib.crc32(name.encode()):08x}"
     return "all_" if name == "all" else name
+
+
+def stem_of(name: str) -> str | None:
+    """Returns a result of `queue_name` without its digest, or None if it has none."""
+    found = re.fullmatch(rf"(.*)--[0-9a-f]{{{DIGEST_CHARS}}}", name)
+    return found[1] if found else None
 
 
 def job_of(envelope: Envelope, queue: str, *, priority_order: str | None) -> NewJob:

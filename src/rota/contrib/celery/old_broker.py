@@ -1,4 +1,4 @@
-"""Describes the broker that an app's settings still name, to tell apart deployments that now share a schema. Pure."""
+"""Describes the broker that an app's settings still name, to tell apart deployments that would share a schema. Pure."""
 
 import re
 from collections.abc import Mapping
@@ -8,7 +8,7 @@ from rota.formats.dsn import is_for_postgres
 
 OWN_SCHEMA: Final = (
     "Deployments that share a schema run each other's tasks. Give each a rota:// URL that ends in ?schema=NAME as its "
-    "broker_url, and create the schema with: rota migrate up --dsn URL"
+    "broker_url, and create the schema with: rota migrate up --dsn URL."
 )
 _DEFAULT_PORTS: Final = {
     **dict.fromkeys(("redis", "rediss", "valkey", "valkeys"), 6379),
@@ -54,17 +54,10 @@ class OldBroker(NamedTuple):
         parts = {"global_keyprefix": self.global_keyprefix, "server": self.server, "database": self.database}
         return " ".join(f"{name}={value}" for name, value in parts.items() if value)
 
-    def with_port(self) -> OldBroker:
-        """Returns the same broker, with its port even if that is the default."""
-        if self.default_port is None or _PORT.search(self.server):
-            return self
-        return self._replace(server=f"{self.server}:{self.default_port}")
-
-    def differs_from(self, description: str) -> bool:
-        """Returns whether both name an old broker, and not the same one. A default port may be left out."""
-        without_port = self._replace(server=self.server.removesuffix(f":{self.default_port}"))
-        return bool(self.description) and description not in (
-            "",
-            without_port.description,
-            self.with_port().description,
-        )
+    @property
+    def spellings(self) -> list[str]:
+        """The descriptions of this broker. The last one has its port, even if that is the default."""
+        server = self.server.removesuffix(f":{self.default_port}")
+        if self.default_port is None or _PORT.search(server):
+            return [self.description]
+        return [self._replace(server=one).description for one in (server, f"{server}:{self.default_port}")]

@@ -1,7 +1,7 @@
 """Translates Celery's settings and task options to Rota's, and names those that Rota cannot honour."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from math import ceil
 from typing import Any, Final
@@ -12,11 +12,11 @@ from celery.utils.time import rate
 
 from rota.contrib.celery.address import Options
 from rota.contrib.celery.broker import is_rota
-from rota.contrib.celery.messages import UNKNOWN_ORDER, queue_name
+from rota.contrib.celery.messages import UNKNOWN_ORDER, plain_name, queue_name
 from rota.contrib.celery.old_broker import OWN_SCHEMA, OldBroker
 from rota.contrib.celery_app import NEEDS_CELERYS_WORKER
 from rota.errors import SettingsError
-from rota.formats import dsn as dsns
+from rota.formats.hints import ROTA
 from rota.queue.limits import Rate
 from rota.queue.retry import Fixed
 from rota.settings import Settings
@@ -37,6 +37,7 @@ _HONOURED: Final = {
     "worker_disable_rate_limits",
     "worker_deduplicate_successful_tasks",
     "worker_redirect_stdouts",
+    "worker_direct",
     "broker_url",
     "broker_write_url",
     "broker_transport",
@@ -77,6 +78,11 @@ _OF_KOMBU: Final = ("max_retries", "interval_start", "interval_step", "interval_
 """The transport options that kombu itself applies when it connects."""
 _STRATEGY: Final = "queue_order_strategy"
 _QUEUE_ORDERS: Final[dict[str, Any]] = {"round_robin": None, "priority": list, "sorted": sorted}
+_QUEUE_RULES: Final = (
+    *("x-message-ttl", "x-max-length", "x-max-length-bytes", "x-dead-letter-exchange", "x-single-active-consumer"),
+    *("message_ttl", "max_length", "max_length_bytes"),
+)
+"""The arguments and attributes of a queue that decide whether, where or beside which others a task runs."""
 _NEVER_SENT: Final = {"task_unknown": None, "task_rejected": "celery worker", "beat_init": "celery beat"}
 
 
@@ -88,8 +94,50 @@ def check(celery: Any) -> None:
             "rota://user@host/database, or to rota:// for the database of Rota's or Django's settings. "
             "A broker_url with a + in its scheme overrides broker_transport."
         )
+    celery.connection_for_read().transport.check_settings()
     if celery.conf.task_protocol != 2:
         raise SettingsError("Rota needs Celery's default task_protocol, 2. Remove that setting.")
+    is_sqs = (celery.connection_for_read().hostname or "").startswith("sqs:")
+    for queue in list(celery.amqp.queues.values()):
+        given = [*(queue.queue_arguments or ()), *(name for name in _QUEUE_RULES if getattr(queue, name, None))]
+        if rules := [name for name in given if name in _QUEUE_RULES]:
+            raise SettingsError(
+                f"Rota cannot apply {', '.join(rules)} of the queue {queue.name!r}. Remove that from task_queues. "
+                f"A task can have expires=, a failed one is a dead letter, and {ROTA} limit caps the running ones."
+            )
+        if is_sqs and queue.name.endswith(".fifo"):
+            raise SettingsError(
+                f"Rota does not order the message groups of the queue {queue.name!r}. Port its tasks to Rota's "
+                "order_key. If they need no order, set broker_url to a rota:// URL."
+            )
+
+
+def check_strategies(celery: Any, served: Collection[str]) -> None:
+    """Raises `SettingsError` if `rota worker` would call a task that expects another call, such as one for a batch."""
+    for task in list(celery.tasks.values()):
+        if task.Strategy != DEFAULT_STRATEGY and queue_name(queue := default_queue(task)) in served:
+            raise SettingsError(
+                f"rota worker cannot run {task.name}, which has a Strategy of its own. Run celery worker for the queue "
+                f"{queue!r}, and name only other queues with -Q."
+            )
+
+
+def check_queues(celery: Any, served: Collection[str], *, others: Collection[str] = ()) -> None:
+    """Raises `SettingsError` if a worker would wait under the plain name of a queue, which gets none of its tasks.
+
+    Args:
+        served: Rota's names of the worker's queues.
+        others: The queues of Rota's own tasks.
+    """
+    declared = {getattr(queue, "name", queue) for queue in celery.conf.task_queues or ()}
+    declared.update(map(default_queue, list(celery.tasks.values())))
+    for name in sorted(declared):
+        plain = plain_name(name)
+        if plain in served and queue_name(name) not in served and plain not in (*declared, *others):
+            raise SettingsError(
+                f"This worker would serve the queue {plain!r}, but the app sends tasks to {name!r}. Give that name, "
+                f"or Rota's name for it, {queue_name(name)!r}. If both queues exist, list both in task_queues."
+            )
 
 
 def apply_flags(celery: Any, options: Mapping[str, Any]) -> None:
@@ -168,9 +216,9 @@ def _of_broker(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
     for name, value in sorted(conf.broker_transport_options.items()):
         is_known = name in (*Options.__struct_fields__, *_OF_KOMBU)
         if not (is_known or (name == _STRATEGY and str(value) in _QUEUE_ORDERS)):
-            yield f"broker_transport_options[{name!r}]", _instead_of_option(name, url, options)
+            yield f"broker_transport_options[{name!r}]", _instead_of_option(name, options)
     if OldBroker.of(url, {}).database:
-        yield "broker_url", f"Rota ignores its database number or virtual host. {OWN_SCHEMA}"
+        yield "broker_url", f"Its database number or virtual host selects no schema. {OWN_SCHEMA}"
     for queue in celery.amqp.queues.values():
         if ignored := sorted((queue.queue_arguments or {}).keys() - {"x-max-priority", "x-queue-type"}):
             yield (
@@ -178,17 +226,14 @@ def _of_broker(celery: Any, options: Options) -> Iterator[tuple[str, str]]:
                 f"Rota ignores these queue arguments. Remove them: {', '.join(ignored)}.",
             )
     if url.startswith("sqs:"):
-        reason = "Rota ignores SQS's message groups, so they are neither ordered nor served in turns."
-        yield "MessageGroupId", f"{reason} If your tasks need neither, set broker_url to a rota:// URL."
+        reason = "Rota does not serve SQS's message groups in turns."
+        yield "MessageGroupId", f"{reason} If your tasks do not need that, set broker_url to a rota:// URL."
     if options.priority_order is None and any(task.priority for task in celery.tasks.values()):
         yield "priority", UNKNOWN_ORDER
 
 
-def _instead_of_option(name: str, url: str, options: Options) -> str:
+def _instead_of_option(name: str, options: Options) -> str:
     """Returns what to do about a transport option that has no effect. It asks for nothing that is already set."""
-    has_own_schema = dsns.is_broker_url(url) and "schema" in dsns.broker_options(url)
-    if name == "global_keyprefix" and not has_own_schema:
-        return f"{_OLD_OPTION} {OWN_SCHEMA}"
     if name == "priority_steps" and options.priority_order != "lowest_first":
         return f"{_OLD_OPTION} For Redis's order, set priority_order to lowest_first, in a rota:// URL or as an option."
     if name == _STRATEGY:
@@ -200,14 +245,14 @@ def _of_tasks(tasks: Sequence[Any]) -> Iterator[tuple[str, str]]:
     if limited := sorted(task.name for task in tasks if _rate(task)):
         reason = f"It applies to all workers together: {', '.join(limited)}."
         yield "rate_limit", f"{reason} For a limit on each worker, run celery worker."
-    for task in (task for task in tasks if task.Strategy != DEFAULT_STRATEGY):
-        yield f"{task.name}.Strategy", "rota worker calls the task for each message. Run celery worker to use it."
 
 
 def worker_settings(celery: Any) -> dict[str, Any]:
     """Returns the settings with which a Rota worker behaves like the app's prefork worker."""
     conf = celery.conf
     memory_kib, concurrency = int(conf.worker_max_memory_per_child or 0), str(conf.worker_concurrency)
+    if conf.worker_pool in ("solo", "celery.concurrency.solo:TaskPool"):
+        concurrency = "1"
     return {
         "pool": "process",
         # The tasks were written for forks, and rely on what `worker_init` has left in the parent.
@@ -242,7 +287,15 @@ def kind_options(task: Any) -> dict[str, Any]:
     }
     if not task.acks_late:
         return options
-    return options | {"retry": Fixed(1), "fail_on": Exception if acks_on_timeout(task) else None}
+    final: list[type[BaseException]] = [Exception] if acks_on_timeout(task) else []
+    if retries_crash(task):
+        final += [SystemExit, KeyboardInterrupt]  # Celery counts them as a lost process.
+    return options | {"retry": Fixed(1), "fail_on": tuple(final) or None}
+
+
+def retries_crash(task: Any) -> bool:
+    """Returns whether Celery retries a task that has lost its process. Rota's own tries would multiply the runs."""
+    return bool(getattr(task, "retry_on_worker_lost", False))
 
 
 def acks_on_timeout(task: Any) -> bool:

@@ -9,8 +9,8 @@ from typing import Any, Final
 from celery import signals
 from kombu.transport import virtual
 
-from rota.contrib.celery import address
-from rota.contrib.celery.broker import Broker, broker_of
+from rota.contrib.celery import address, deployments, passwords
+from rota.contrib.celery.broker import Broker, active_apps, broker_of
 from rota.contrib.celery.messaging import bus
 from rota.contrib.celery.messaging.bindings import Bindings
 from rota.contrib.celery.messaging.channel import Channel
@@ -41,13 +41,16 @@ class Transport(virtual.Transport):
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
+        for celery in active_apps():
+            passwords.hide_in_report(celery)
         _prevent_failover(client)
         self.broker: Broker = broker_of(client)
         if report_as := self.broker.options.report_as:
             # For the whole process, because kombu's `info()` reads this table before it creates a transport.
             client.resolve_aliases["rota"] = report_as
         self.inboxes: dict[str, bus.Inbox] = {}
-        self.bindings = Bindings(self.broker, OldBroker.of(client.hostname, client.transport_options))
+        self.bindings = Bindings(self.broker)
+        self.old_broker = OldBroker.of(client.hostname, client.transport_options)
         self._hub: Any = None
         self._is_polling = False
         self.wait: Callable[[float], bool | None] = time.sleep
@@ -70,8 +73,19 @@ class Transport(virtual.Transport):
 
     def establish_connection(self) -> Any:
         """Fails during an outage. kombu applies the intervals of a retry policy only to attempts to connect."""
+        self.check_settings()
         self.broker.check_available()
+        deployments.admit(self.broker, self.old_broker)
         return super().establish_connection()
+
+    def check_settings(self) -> None:
+        """Raises `SettingsError` if ignoring a setting of the connection would expose its messages."""
+        deployments.check_separation(self.client, self.broker)
+        if self.client.ssl and self.broker.has_database and not address.requires_tls(self.broker.app.target):
+            raise SettingsError(
+                "broker_use_ssl does not apply to Rota's connections. Add sslmode=verify-full or sslmode=require to "
+                "the database's URL, or remove that setting."
+            )
 
     def close_connection(self, connection: Any) -> None:
         """Requeues the unacknowledged messages, and ends the bindings of auto-delete queues."""

@@ -38,6 +38,8 @@ CANNOT_REPORT = "__rota_cannot_report__"
 """The function attribute that marks a task whose framework has no way to report progress."""
 CANCEL_SIGNAL = "__rota_cancel_signal__"
 """The function attribute with a blocking function that returns the signal for a cancelled job in a child process."""
+FAILS_ON_CRASH = "__rota_fails_on_crash__"
+"""The function attribute with the kinds whose job fails if its child process dies, because the framework retries it."""
 PREFORK = "__rota_prefork__"
 """The function attribute that marks a task written for a prefork pool. Its child processes stay while idle, with
 whatever it has loaded, and are killed without a grace period when it times out. The jobs of a queue start in order,

@@ -6,6 +6,7 @@ import signal
 import pytest
 from kombu import Queue
 
+from rota.contrib.celery.messages import queue_name
 from tests.integration.celery_apps.rig import CELERY, Shop, url_of
 from tests.integration.programs import ROTA, run, running, until
 from tests.levels import sized
@@ -61,7 +62,7 @@ def test_a_backlog_moves_in_and_out_although_each_move_is_killed(request, tmp_pa
         assert len(sent) == count
         move(old, new, lambda: shop.sql("TABLE rota.open_jobs LIMIT 1"))
         jobs = shop.sql("SELECT queue, execution_id, abs(priority), run_after > now() AS later FROM rota.open_jobs")
-        assert set(jobs) == {(queue.lower(), id, priority, bool(eta)) for queue, id, priority, eta, _ in sent}
+        assert set(jobs) == {(queue_name(queue), id, priority, bool(eta)) for queue, id, priority, eta, _ in sent}
         assert len(jobs) <= count + (broker == "rabbitmq") and contents(shop) == []
         move(new, old, lambda: shop.sql("TABLE rota.ended_jobs LIMIT 1"))
         back = contents(shop)

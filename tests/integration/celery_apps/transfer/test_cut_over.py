@@ -53,8 +53,30 @@ def test_a_revoked_task_stays_revoked(tmp_path, new_broker, broker, has_backend)
         stop(worker)
         second = old.transfer(new.url, "--app", "shop:app")
         assert (first.status, second.status) == (1, 0) and WARNING not in first.err + second.err
+        assert ("Revoke such tasks again" in second.err) == (not has_backend)
         assert run_all(new) == {"kept", "first"}
         assert {("dropped", "revoked"), ("dropped", "revoked later")} <= set(new.events())
+
+
+def test_a_revocation_between_two_transfers_reaches_moved_and_held_tasks(tmp_path, new_broker):
+    backend = new_broker("redis")
+    with (
+        Deployment(tmp_path / "old", new_broker("redis"), backend) as old,
+        Deployment(tmp_path / "new", new_broker("rota"), backend) as new,
+        old.worker("celery") as worker,
+        new.worker("celery"),
+    ):
+        for name, queue in (("kept", "later"), ("moved", "later"), ("held", "celery")):
+            old.app.send_task("work", task_id=name, queue=queue, countdown=3600)
+        until(old.scheduled, "the worker holds a task")
+        old.transfer(new.url, "--app", "shop:app")
+        assert sorted(new.sql("SELECT execution_id FROM rota.open_jobs")) == ["kept", "moved"]
+        old.command("revoke", task_id=["moved", "held"])
+        stop(worker)
+        assert old.transfer(new.url, "--app", "shop:app").status == 0
+        new.command("add_consumer", queue="later")
+        run_all(new)
+        assert {name for event, name, *_ in new.drain("later") if event == "run" and "last-" not in name} == {"kept"}
 
 
 @pytest.mark.parametrize("has_backend", [True, pytest.param(False, marks=SOAK)])

@@ -91,7 +91,8 @@ def test_a_job_with_a_dependent_stays_and_only_named_queues_are_reported(on_rota
         on_rota.app.send_task("work", task_id=name, queue=queue, stamped_headers=["order"], order="7")
     (job_id,) = on_rota.sql("SELECT id::text FROM rota.open_jobs WHERE execution_id = 'awaited'")
     on_rota.rota("jobs", "add", "own_task", "--after", job_id)
-    done = on_rota.transfer(on_redis.url, "-Q", "mail")
+    assert "Did you mean 'Mail'?" in on_rota.transfer(on_redis.url, "-Q", "mail").err
+    done = on_rota.transfer(on_redis.url, "-Q", "Mail")
     assert done.status == 0 and "revoke_by_stamped_headers" in done.err
     done = on_rota.transfer(on_redis.url)
     assert done.status == 1 and "depend on them" in done.err and "own_task" in done.err

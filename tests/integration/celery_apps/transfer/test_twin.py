@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from rota.contrib.celery.messages import queue_name
 from tests.integration.celery_apps.transfer.backlog import QUEUES, draw
 from tests.integration.celery_apps.transfer.deployment import Deployment
 from tests.levels import sized
@@ -17,7 +18,7 @@ MOVES = {
     "hurry": ("move", "--delay", "0s"),
     "prioritize": ("move", "--priority", "7"),
     "deprioritize": ("move", "--priority", "-8"),
-    "requeue": ("move", "--to-queue", "mail"),
+    "requeue": ("move", "--to-queue", queue_name("Mail")),
     "cancel": ("cancel",),
 }
 GARBAGE = ["not a message", "[" * 200_000, "[]", b"\xff", '{"properties": {"delivery_tag": "1"}, "headers": 3}']

@@ -20,7 +20,7 @@ from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.consumer import in_pool, protocol
 from rota.contrib.celery.consumer.link import Link
 from rota.contrib.celery.consumer.protocol import Ended
-from rota.contrib.celery.settings import DEFAULT_STRATEGY, acks_on_timeout
+from rota.contrib.celery.settings import DEFAULT_STRATEGY, acks_on_timeout, retries_crash
 from rota.contrib.celery.worker import outcomes
 from rota.io import patches
 from rota.worker.completions.transitions import report_of
@@ -244,7 +244,7 @@ def _runs_again(task: Any, error: BaseException) -> bool:
     """Returns whether a task with `acks_late` uses one of Rota's tries, of which Celery learns only the last."""
     if isinstance(error, TimeLimitExceeded):
         return not acks_on_timeout(task)
-    return isinstance(error, _LOST) and not getattr(task, "retry_on_worker_lost", False)
+    return isinstance(error, _LOST) and not retries_crash(task)
 
 
 def _forget(delivery: _Delivery) -> None:

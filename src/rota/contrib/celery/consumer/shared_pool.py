@@ -29,6 +29,8 @@ SHARED: Final = frozenset(
         "prune.sql",
         "prune_bindings.sql",
         "bind.sql",
+        "all_bindings.sql",
+        "plain_routes.sql",
         "note_old_broker.sql",
     }
 )

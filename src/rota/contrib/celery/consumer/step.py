@@ -53,6 +53,7 @@ class Rota(bootsteps.StartStopStep):
         _ = self._broker.app.target  # It raises if no database is set.
         exchange = mailbox.exchange.name if celery.conf.worker_enable_remote_control else None
         self._mailbox = mailbox.get_queue(consumer.hostname).name
+        MAILBOXES.setdefault(self._mailbox, None)
         self._link = link = Link(self._broker.app.settings, node=consumer.hostname, exchange=exchange)
         self._deliveries = Deliveries(consumer, self._broker, link)
         self._channel: Any = None
@@ -71,10 +72,12 @@ class Rota(bootsteps.StartStopStep):
 
     def _select_queues(self, celery: Any) -> None:
         queues, names = celery.amqp.queues, chart.queues(celery, self._broker.app.settings)
+        served = names or list(queues.consume_from)
         for name in set(names).difference(queues, queues.aliases):
             queues.add(queues.new_missing(name))
         # Before Celery 5.7, looking up the tasks' routes would add their queues to a worker without a selection.
-        queues.select(names or list(queues.consume_from))
+        queues.select(served)
+        settings.check_queues(celery, list(map(queue_name, served)))
         if celery.conf.worker_direct:
             queues.select_add(worker_direct(self._consumer.hostname))
 
@@ -98,7 +101,9 @@ class Rota(bootsteps.StartStopStep):
             self._read_ready([self._link.control], WAIT_S)
         node = Node(consumer.app, self._broker, consumer.hostname, consumer.controller.concurrency)
         loops = [(self._deliveries.watch_shutdown, 0.0)]
-        housekeeping.start(node, loops, self._stopping, eventer=lambda: consumer.event_dispatcher)
+        housekeeping.start(
+            node, loops, self._stopping, queues=lambda: self._queues, eventer=lambda: consumer.event_dispatcher
+        )
         if consumer.pool.is_green:
             # The consumer's own greenlet blocks while the pool is full.
             consumer.pool.spawn_n(self._serve_control)

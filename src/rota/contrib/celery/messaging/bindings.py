@@ -1,6 +1,5 @@
 """Stores which queues are bound to each exchange, so that a message reaches the queues of all programs."""
 
-import functools
 from collections.abc import Collection
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -10,7 +9,6 @@ from kombu.transport.virtual.exchange import STANDARD_EXCHANGE_TYPES
 
 from rota.contrib.celery.broker import Broker
 from rota.contrib.celery.messaging.renewal import Renewer
-from rota.contrib.celery.old_broker import OWN_SCHEMA, OldBroker
 from rota.errors import DatabaseAway, DatabaseError, SchemaError
 from rota.io.logs.log import get_logger
 
@@ -50,9 +48,8 @@ class Bindings:
         auto_deleted: The queues whose bindings end with their consumer, or with the connection.
     """
 
-    def __init__(self, broker: Broker, old_broker: OldBroker) -> None:
+    def __init__(self, broker: Broker) -> None:
         self._broker, self._holder, self._renewer = broker, uuid4().hex, Renewer(self._renew)
-        self._old_broker = old_broker.with_port()
         self.auto_deleted: set[str] = set()
         self._own: set[Binding] = set()
         """Declared for a send, or impossible to store."""
@@ -86,18 +83,12 @@ class Bindings:
         self._deleted.update(_binding_of(row) for row in rows if row["is_deleted"])
         self._deleted.difference_update(live)
         for binding in [one for one in self._pending if one.exchange == exchange]:
-            if not self._is_stored(live.get(binding)):
+            if not (binding in live and live[binding]["is_permanent"]):
                 self._try_to_store(binding)
             self._pending.discard(binding)
             self._deleted.discard(binding)
         others = {one for one in live.keys() - own if one.matches(routing_key)}
-        for binding in others:
-            if self._old_broker.differs_from(other := live[binding]["old_broker"]):
-                _warn_once(exchange, binding.queue, self._old_broker.description, other)
         return {one.queue for one in others | (own - self._deleted)}
-
-    def _is_stored(self, row: Any) -> bool:
-        return row is not None and row["is_permanent"] and row["old_broker"] == self._old_broker.description
 
     def remove(self, exchange: str | None = None, routing_key: str | None = None, queue: str | None = None) -> None:
         """Deletes the stored bindings with these values. Other senders keep those that they have declared."""
@@ -148,16 +139,8 @@ class Bindings:
     def _store(self, bindings: Collection[Binding], for_s: float | None) -> None:
         columns = map(list, zip(*sorted(bindings), strict=True))
         holder = "" if for_s is None else self._holder
-        self._broker.fetch("bind.sql", *columns, holder, for_s, self._old_broker.description)
+        self._broker.fetch("bind.sql", *columns, holder, for_s)
 
 
 def _binding_of(row: Any) -> Binding:
     return Binding(row["exchange"], row["routing_key"], row["queue"], row["exchange_type"])
-
-
-@functools.lru_cache(maxsize=1024)
-def _warn_once(exchange: str, queue: str, own: str, other: str) -> None:
-    advice = f"{OWN_SCHEMA}. Then remove the other deployment's queue from this schema with kombu's Queue.delete."
-    log.warning(
-        "a message also goes to another deployment", exchange=exchange, queue=queue, own=own, other=other, advice=advice
-    )

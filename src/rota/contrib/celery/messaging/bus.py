@@ -67,16 +67,20 @@ def reply_address(queue: str) -> str:
 
 
 class Subscription:
-    """Polls for the events with some routing keys. A notification for each would slow down all commits."""
+    """Polls for the events with some routing keys. A notification for each would slow down all commits.
 
-    def __init__(self, broker: Broker, exchange: str, keys: Sequence[str]) -> None:
+    With a `node`, it polls for the commands of a process that is not a worker, such as `celery beat`.
+    """
+
+    def __init__(self, broker: Broker, exchange: str, keys: Sequence[str] = (), *, node: str | None = None) -> None:
         self._broker, self._address = broker, str(uuid4())
-        self._route = exchange, "|".join(map(TopicExchange(None).key_to_pattern, keys))
+        pattern = "|".join(map(TopicExchange(None).key_to_pattern, keys))
+        self._route = exchange, pattern, node, None if node is None else list[str]()
         self._received = deque[Envelope]()
         self._renew()
 
     def _renew(self) -> None:
-        self._broker.fetch("subscribe.sql", self._address, *self._route, None, None, None)
+        self._broker.fetch("subscribe.sql", self._address, *self._route, None)
         self._renew_at = time.monotonic() + RENEW_S
 
     def next(self, **_: bool) -> Envelope | None:

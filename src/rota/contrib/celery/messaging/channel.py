@@ -21,14 +21,15 @@ from rota.contrib.celery.messaging import bus
 from rota.contrib.celery.messaging.bindings import Binding
 from rota.errors import EnqueueError
 from rota.queue.job import NewJob
+lazy from rota.contrib.celery.messaging import adoption
 lazy from rota.contrib.celery.messaging.publish_batch import PublishBatch
 lazy from rota.contrib.celery.messaging.receiving import QueueInbox
 lazy from rota.contrib.celery.remote_control import commands, control
 
 TAKES: Final = ContextVar[Callable[[Envelope, NewJob], bool]]("rota_celery_takes", default=lambda *_: False)
 """Returns whether the running task takes over a message, which continues it."""
-MAILBOXES: Final[dict[str, Channel]] = {}
-"""The channels on which the workers of this process receive commands, by queue."""
+MAILBOXES: Final[dict[str, Channel | None]] = {}
+"""The channels on which the workers of this process receive commands, by queue. A worker adds its queue first."""
 _MAILBOX: Final = ".pidbox"
 _TRANSIENT: Final = 1
 _RESULT_QUEUE: Final = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[35][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}")
@@ -202,6 +203,7 @@ class Channel(virtual.Channel):
         return int(self._broker.fetch("count_due.sql", queue_name(queue))[0][0])
 
     def _purge(self, queue: str) -> int:
+        adoption.adopt(self._broker, [queue_name(queue)])
         return control.purge(self._broker, queue_name(queue))
 
     # Consuming
@@ -214,8 +216,12 @@ class Channel(virtual.Channel):
             self.connection.add_inbox(queue, bus.Subscription(self._broker, events[0].exchange, keys))
         elif queue in bus.REPLIES:
             self.connection.add_inbox(queue, bus.REPLIES[queue])
-        elif queue.endswith(_MAILBOX):
+        elif queue in MAILBOXES:
             MAILBOXES[queue] = self
+        elif queue.endswith(_MAILBOX) and bindings:
+            exchange = bindings[0].exchange
+            node = queue.removesuffix(f".{exchange}")
+            self.connection.add_inbox(queue, bus.Subscription(self._broker, exchange, node=node))
         else:
             # For a worker, this repeats what its grants may not have allowed before its sidecar completed them.
             for one in bindings:

@@ -18,7 +18,7 @@ from kombu.utils import json as kombu_json
 from rota.contrib.celery import messages
 from rota.contrib.celery.broker import Broker, active_apps
 from rota.contrib.celery.messages import Envelope
-from rota.contrib.celery.messaging import bus
+from rota.contrib.celery.messaging import adoption, bus
 from rota.contrib.celery.messaging.renewal import Renewer
 from rota.errors import DatabaseAway, DatabaseError
 from rota.io.logs.log import get_logger
@@ -54,6 +54,7 @@ class Receiver:
         self._broker, self._holder = broker, new_holder(host=socket.gethostname(), pid=os.getpid())
         self._held: dict[str, _Job | _Reply] = {}
         self._renewer = Renewer(self._renew)
+        self._adopt_at: dict[str, float] = {}
 
     def take(self, queue: str) -> Envelope | None:
         """Returns the next message of a queue, if there is one."""
@@ -66,6 +67,8 @@ class Receiver:
             self._held[envelope["properties"]["delivery_tag"]] = _Reply(address, row[0], row["expires_s"], row["id"])
             return envelope
         name = messages.queue_name(queue)
+        if name != queue and (now := time.monotonic()) >= self._adopt_at.get(name, 0.0):
+            self._adopt_at[name] = now + adoption.adopt(self._broker, [name])
         while rows := self._broker.fetch("take_message.sql", name, self._holder, settings.lease_s):
             job = _Job(Lease(rows[0]["id"], rows[0]["lease_epoch"]), rows[0]["execution_id"] is not None)
             try:

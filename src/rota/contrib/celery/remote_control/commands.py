@@ -43,8 +43,10 @@ def send(broker: Broker, exchange: str, envelope: Envelope, celery_apps: Sequenc
     method, arguments, done = command["method"], command["arguments"], None
     if method in ("revoke", "terminate"):
         done = {"ok": control.revoke(broker, {"terminate": method == "terminate", **arguments}, celery_apps)}
-    workers = [row for row in bus.store(broker, exchange, "", envelope) if _is_for(row["node"], command)]
-    awaited = [row["node"] for row in workers]
+    nodes = [row for row in bus.store(broker, exchange, "", envelope) if _is_for(row["node"], command)]
+    workers = [row for row in nodes if row["is_worker"]]
+    # It is the only command that celery beat answers.
+    awaited = [row["node"] for row in (nodes if method == "ping" else workers)]
     if method in NEED_CELERYS_WORKER and not workers and _rota_nodes(broker, command, awaited):
         raise SettingsError(
             f"The remote control command {method!r} needs celery worker, but only rota worker is running. "
@@ -132,13 +134,13 @@ def _is_for(node: str, command: Mapping[str, Any]) -> bool:
 
 
 def _rota_nodes(broker: Broker, command: Mapping[str, Any], others: Sequence[str]) -> dict[str, Any]:
-    """Returns the rows of hosts.sql by node. A host also answers to any name that no `celery worker` has."""
+    """Returns the rows of hosts.sql by node. A host also answers to any worker's name that no other process has."""
     hosts = {row["host"]: row for row in broker.fetch("hosts.sql", ANSWERS_S)}
     return {
         node: host
         for node in command["destination"] or [f"celery@{name}" for name in hosts]
         if (host := hosts.get(node.rpartition("@")[2])) and _is_for(node, command)
-        if node.startswith("celery@") or node not in others
+        if node.startswith("celery@") or not (node in others or node.startswith("celerybeat@"))
     }
 
 

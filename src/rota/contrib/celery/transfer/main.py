@@ -13,6 +13,7 @@ from kombu.common import Broadcast
 from kombu.serialization import prepare_accept_content
 
 from rota.contrib.celery.address import ORDERS, place_of
+from rota.contrib.celery.deployments import SEPARATORS
 from rota.contrib.celery.settings import default_queue
 from rota.contrib.celery.transfer import rules
 from rota.contrib.celery.transfer.destination import Destination
@@ -120,9 +121,13 @@ class _Sender:
 def _connection(celery: Any, url: str) -> Any:
     if (scheme := url.partition("://")[0].partition("+")[0].lower()) not in ORDERS:
         raise SettingsError("The source and the destination must be URLs of Rota, Redis or RabbitMQ, such as rota://.")
+    options: dict[str, Any] = {"transport_options": {"confirm_publish": True}}
+    if scheme == "rota":
+        # The app has these settings for the other broker.
+        options = {"transport_options": dict.fromkeys(SEPARATORS), "virtual_host": "/", "ssl": False}
     try:
         # The scheme overrides the app's broker_transport.
-        connection = celery.connection_for_write(url, transport=scheme, transport_options={"confirm_publish": True})
+        connection = celery.connection_for_write(url, transport=scheme, **options)
         _ = connection.transport
     except (ImportError, KeyError) as error:
         raise SettingsError(f"kombu cannot use a {scheme}:// URL: {error}") from None

@@ -7,8 +7,9 @@ to the result backend, which has no list of IDs and forgets them after `result_e
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Any, Final
+from uuid import NIL
 
-from celery import states
+from celery import VERSION, states
 from celery.backends.base import DisabledBackend
 from celery.backends.rpc import RPCBackend
 
@@ -26,6 +27,11 @@ NO_ANSWER: Final = (
     "Revoked tasks may run: no worker of the source has answered, and workers keep the revoked IDs in memory. {} "
     "Run this command before you stop the workers, and again afterwards."
 )
+STORES_REVOKED: Final = (5, 6, 2)
+"""The first version of Celery whose workers write a revocation to the result backend at once."""
+SINCE_COPY: Final = (
+    "Only the stopped workers knew what was revoked on the source since the previous run. Revoke such tasks again."
+)
 NOT_PASSED_ON: Final = "Revoked tasks that are not queued now, such as the later ones of a chain, may run."
 REFUSED: Final = (
     "Revoking on the destination has raised {}. On Rota, it needs the grants of a worker and the app's result backend. "
@@ -41,7 +47,7 @@ class Revocations:
         self._celery, self._origin, self._target, self._warn = celery, origin, target, warn
         self._source, self._destination = (getattr(one.transport, "broker", None) for one in (origin, target))
         self._ids: set[str] = set()
-        self._is_complete = True
+        self._is_complete, self._has_copy = True, False
         self._asks_backend = self._source is None
 
     def copy(self) -> None:
@@ -57,23 +63,39 @@ class Revocations:
         if self._destination is None:
             return
         self._ids |= _stored(self._destination)
+        if not lists:
+            self._revoke_moved(self._destination)
         # This row expires with the copied IDs. It tells a run after the workers' shutdown that Rota has them.
         key = f"revocations-of:{self._origin.as_uri()}"
         if lists and is_copied:
             self._destination.fetch("set.sql", [key], b"", REVOKED_S)
         elif self._destination.fetch("get.sql", [key]):
-            self._is_complete = True
+            self._has_copy = True
+
+    def _revoke_moved(self, destination: Broker) -> None:
+        """Revokes the tasks that an earlier run has moved, and that were revoked on the source since then."""
+        last = NIL
+        while self._asks_backend and (rows := destination.fetch("transfer_waiting.sql", last, COMMAND_IDS)):
+            self._revoke([row["execution_id"] for row in rows if self._is_revoked(row["kind"], row["execution_id"])])
+            last = rows[-1]["id"]
 
     def includes(self, task: Entry) -> bool:
         """Returns whether a task is known to be revoked, and warns about what cannot be known."""
         if task.headers.get("stamped_headers"):
             self._warn(STAMPS)
-        if task.task_id in self._ids or self._backend_has(task):
+        name = str(task.headers["task"])
+        if task.task_id in self._ids or self._is_revoked(name, str(task.task_id)):
             return True
         if not self._is_complete:
-            known = "Only those that the result backend shows as REVOKED are known."
-            self._warn(NO_ANSWER.format(known if self._backend(task) else "No result backend is available."))
+            self._warn_of_unknown(has_backend=self._backend(name) is not None)
         return False
+
+    def _warn_of_unknown(self, *, has_backend: bool) -> None:
+        if not self._has_copy:
+            known = "Only those that the result backend shows as REVOKED are known."
+            self._warn(NO_ANSWER.format(known if has_backend else "No result backend is available."))
+        elif not (has_backend and VERSION[:3] >= STORES_REVOKED):
+            self._warn(SINCE_COPY)
 
     def disarmed(self, task: Entry) -> Entry:
         """Returns a revoked task in a form that a worker discards at once. Its chord and its caller learn of that."""
@@ -82,16 +104,16 @@ class Revocations:
         # Unlike a command, this reaches a worker that starts later.
         return rules.with_deadline(rules.as_due(task), rules.LONG_AGO)
 
-    def _backend(self, task: Entry) -> Any:
+    def _backend(self, name: str) -> Any:
         if not self._asks_backend:
             return None
-        backend = self._celery.tasks.get(str(task.headers["task"]), self._celery).backend
+        backend = self._celery.tasks.get(name, self._celery).backend
         return None if isinstance(backend, (DisabledBackend, RPCBackend)) else backend
 
-    def _backend_has(self, task: Entry) -> bool:
+    def _is_revoked(self, name: str, task_id: str) -> bool:
         try:
-            backend = self._backend(task)
-            return backend is not None and backend.get_state(task.task_id) == states.REVOKED
+            backend = self._backend(name)
+            return backend is not None and backend.get_state(task_id) == states.REVOKED
         except Exception as error:  # Each backend has errors of its own, and their text can have its password.
             self._asks_backend = False
             self._warn(f"The result backend has raised {type(error).__name__}. It is not asked about further tasks.")

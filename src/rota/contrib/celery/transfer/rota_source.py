@@ -11,11 +11,12 @@ from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
-from rota.contrib.celery.messages import queue_name
-from rota.contrib.celery.messaging import receiving
+from rota.contrib.celery.messages import plain_name, queue_name, stem_of
+from rota.contrib.celery.messaging import adoption, receiving
 from rota.contrib.celery.transfer import rules
 from rota.contrib.celery.transfer.rules import CannotMove, Entry, refusing
 from rota.contrib.celery.transfer.sources import AGAIN, Request, Send, Source, still_queued
+from rota.errors import SettingsError
 from rota.io.postgres.statements import Statements
 from rota.model.lease import Lease
 from rota.queue.arguments.metadata import REVOKED, metadata_of
@@ -45,30 +46,24 @@ class RotaSource(Source):
         broadcasts = [row["queue"] for row in self._bindings if row["is_broadcast"]]
         self._private = {queue_name(name) for name in broadcasts if _RANDOM_NAME.search(name)}
         self._sizes, self._addressed = Counter[str](), set[str]()
-        for row in self._broker.fetch("transfer_counts.sql"):
-            if row["state"] == "queued":
-                self._sizes[row["queue"]] += row["count"]
         for row in self._broker.fetch("transfer_addresses.sql"):
             with suppress(ValueError):
                 self._addressed.add(json.loads(row["name"]))
-        self._spellings = {name: self._spellings_of(name) for name in self._sizes}
-
-    def _spellings_of(self, name: str) -> set[str]:
-        """Returns the known names that Rota stores as this one. On other brokers, Mail and mail are two queues."""
-        names = (*self._request.known, *(row["queue"] for row in self._bindings), *self._addressed, *self._request.only)
-        return {one for one in names if queue_name(one) == name}
-
-    def _queues_for(self, name: str, exchange: str = "", addressed: Sequence[str] = ()) -> list[str]:
-        """Returns the best spellings for a message in a queue."""
-        own = [one for one in addressed if queue_name(one) == name]
-        bound = [row["queue"] for row in self._bindings if row["exchange"] == exchange]
-        declared = [row["queue"] for row in self._bindings]
-        evidence = (self._request.known, own, bound, declared, self._request.only)
-        return rules.narrowed(self._spellings[name].union(own), *evidence)
+        names = {*request.known, *(row["queue"] for row in self._bindings), *self._addressed}
+        for name in sorted(names):
+            if (plain := plain_name(name)) in request.only and plain not in names:
+                raise SettingsError(f"The source has no queue {plain!r}. Did you mean {name!r}?")
+        self._spellings = {queue_name(one): one for one in (*names, *request.only) if stem_of(one) is None}
+        """Celery's names by Rota's."""
+        while not adoption.adopt(self._broker, self._spellings):
+            pass
+        for row in self._broker.fetch("transfer_counts.sql"):
+            if row["state"] == "queued":
+                self._sizes[row["queue"]] += row["count"]
 
     def queues(self) -> Sequence[str]:
         """Returns the queues with messages that can be moved."""
-        return [min(self._queues_for(name), default=name) for name in self._sizes]
+        return [self._spellings.get(name, name) for name in self._sizes]
 
     def size(self, queue: str) -> int:
         """See `Source`."""
@@ -106,12 +101,11 @@ class RotaSource(Source):
             entry = rules.with_times_of_job(
                 entry, run_after=row["run_after"], expires_at=row["expires_at"], now=row["now"]
             )
-            queues = self._queues_for(name, *rules.route_of(envelope))
-        if not queues:
-            self._request.warn(f"The queue {name} keeps Rota's lowercase name. --app or -Q would give Celery's.")
+        if name not in self._spellings and stem_of(name) is not None:
+            self._request.warn(f"The queue {name} keeps Rota's name. --app or -Q would give Celery's.")
         priority = rules.priority_of_job(row["priority"], sent=entry.priority, orders=self._request.orders)
         is_revoked = REVOKED in metadata_of(row["trace"])
-        send(rules.only_queue(queues or [name]), replace(entry, priority=priority), is_revoked=is_revoked)
+        send(self._spellings.get(name, name), replace(entry, priority=priority), is_revoked=is_revoked)
 
     def left(self, queues: Sequence[str]) -> Iterator[str]:
         """See `Source`."""

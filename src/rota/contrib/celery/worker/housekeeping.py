@@ -2,15 +2,14 @@
 
 import threading
 import time
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from rota.contrib.celery import passwords
+from rota.contrib.celery import deployments
 from rota.contrib.celery.broker import Broker, broker_of_results, uses_django
 from rota.contrib.celery.messages import queue_name
-from rota.contrib.celery.old_broker import OWN_SCHEMA, OldBroker
+from rota.contrib.celery.messaging import adoption
 from rota.contrib.celery.remote_control import control
 from rota.contrib.celery.worker import reports
 from rota.contrib.celery.worker.node import Node
@@ -19,8 +18,6 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.chunks import Chunks
 
 PRUNE_S: Final = 60.0
-COMPARE_S: Final = 5.0
-"""How often a worker that keeps an old broker's URL or key prefix looks for other deployments."""
 ERROR_WAIT_S: Final = 3.0
 
 log = get_logger("rota.worker")
@@ -31,15 +28,18 @@ def start(
     loops: Sequence[tuple[Callable[[], float], float]],
     stopping: threading.Event,
     *,
+    queues: Callable[[], Iterable[str]],
     eventer: Callable[[], Any] = lambda: None,
 ) -> list[threading.Thread]:
     """Starts the threads that every worker needs, and one for each function, which first waits for its seconds."""
-    passwords.warn_if_reported(node.app)
-    deployments = _Deployments(node)
+    adopt_at = 0.0
 
     def report() -> float:
+        nonlocal adopt_at
         # In one thread, so that both can use the sidecar's connection.
-        deployments.compare()
+        if (now := time.monotonic()) >= adopt_at:
+            adopt_at = now + adoption.EVERY_S
+            adopt_at = now + adoption.adopt(node.broker, queues())
         return reports.report_next(node, eventer())
 
     loops = [(partial(prune, node, stopping.is_set), PRUNE_S), (report, 0.0), *loops]
@@ -52,7 +52,12 @@ def start(
 
 
 def prune(node: Node, is_stopping: Callable[[], bool] = lambda: False) -> float:
-    """Deletes expired rows, also in the result backend's database, and purges the broadcast queues of dead workers."""
+    """Deletes expired rows, also in the result backend's database, and purges the broadcast queues of dead workers.
+
+    It also renews the record that keeps other deployments out of the schema.
+    """
+    if (old_broker := node.app.connection_for_read().transport.old_broker).description:
+        deployments.note(node.broker, old_broker)
     url = str(node.app.backend_cls or node.app.conf.result_backend)
     brokers = {node.broker, broker_of_results(url, node.app.connection_for_read())}
     for broker in brokers:
@@ -65,26 +70,6 @@ def prune(node: Node, is_stopping: Callable[[], bool] = lambda: False) -> float:
 def _delete_expired(broker: Broker, limit: int) -> int:
     (row,) = broker.fetch("prune.sql", limit)
     return int(row["removed"])
-
-
-class _Deployments:
-    """Warns once about each other deployment that its old broker has kept apart from this one."""
-
-    def __init__(self, node: Node) -> None:
-        self._broker, self._reported, self._due_at = node.broker, set[str](), 0.0
-        connection = node.app.connection_for_read()
-        self._own = OldBroker.of(connection.hostname, connection.transport_options)
-
-    def compare(self) -> None:
-        own = self._own.description
-        if not own or time.monotonic() < self._due_at:
-            return
-        self._due_at = time.monotonic() + COMPARE_S
-        with suppress(DatabaseError):
-            noted = {description for (description,) in self._broker.fetch("note_old_broker.sql", own)}
-            for other in filter(self._own.differs_from, noted - self._reported):
-                self._reported.add(other)
-                log.warning("another deployment shares this schema", own=own, other=other, advice=OWN_SCHEMA)
 
 
 def _repeat(work: Callable[[], float], wait_s: float, stopping: threading.Event) -> None:

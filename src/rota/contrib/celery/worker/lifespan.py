@@ -16,8 +16,9 @@ import billiard
 from celery import current_task, signals
 from celery.app import trace
 
-from rota.contrib.celery import beat, settings
+from rota.contrib.celery import beat, deployments, settings
 from rota.contrib.celery.messages import queue_name
+from rota.contrib.celery.messaging import adoption
 from rota.contrib.celery.worker import housekeeping
 from rota.contrib.celery.worker.node import Node
 from rota.errors import DatabaseError, RotaError, SettingsError
@@ -102,8 +103,10 @@ def _free_index(lock: socket.socket, count: int) -> int:
     return os.getpid() % count
 
 
-def of_worker(node: Node, queues: Sequence[str] | None) -> Iterator[None]:
-    """The lifespan of a worker process that serves these queues, or all."""
+def of_worker(node: Node, queues: Sequence[str] | None, *, served: Sequence[str]) -> Iterator[None]:
+    """The lifespan of a worker process that serves these queues, or all. `served` also has those of its roles."""
+    connection = node.app.connection_for_read()
+    deployments.admit(node.broker, connection.transport.old_broker)
     for name, reason in settings.not_honoured(node.app, node.broker.options):
         log.warning("a Celery setting is not honoured", setting=name, reason=reason)
     shutting_down = cache(
@@ -119,7 +122,6 @@ def of_worker(node: Node, queues: Sequence[str] | None) -> Iterator[None]:
         return HEARTBEAT_S
 
     # Unlike the connection's own channels, this one does not wait for the end of an outage.
-    connection = node.app.connection_for_read()
     channel = connection.transport.create_channel(connection.transport)
 
     def declare_queues() -> float:
@@ -132,9 +134,12 @@ def of_worker(node: Node, queues: Sequence[str] | None) -> Iterator[None]:
     loops: list[tuple[Callable[[], float], float]] = [(heartbeat, HEARTBEAT_S)]
     try:
         declare_queues()
+        adoption.adopt(node.broker, served)  # A burst may end before the first turn of the threads.
     except DatabaseError:
         loops.append((declare_queues, 0.0))
-    threads = housekeeping.start(node, loops if scheduler is None else [*loops, (scheduler.tick, 0.0)], stopping)
+    if scheduler is not None:
+        loops.append((scheduler.tick, 0.0))
+    threads = housekeeping.start(node, loops, stopping, queues=lambda: served)
     signals.worker_ready.send(sender=node)
     housekeeping.close_connections()
     yield

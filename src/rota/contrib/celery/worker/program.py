@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any
 
 from celery import Celery
-from celery.utils.nodenames import default_nodename, host_format
+from celery.utils.nodenames import default_nodename, host_format, worker_direct
 
 from rota.app import App
 from rota.contrib.celery import settings, versions
@@ -33,7 +33,7 @@ from rota.queue.job import ClaimedJob
 from rota.settings import Settings
 from rota.settings.loading import sources
 from rota.worker.claiming.budget import concurrency_of
-from rota.worker.handlers.handler import CANCEL_SIGNAL, CANNOT_REPORT, IS_TASK, PREFORK
+from rota.worker.handlers.handler import CANCEL_SIGNAL, CANNOT_REPORT, FAILS_ON_CRASH, IS_TASK, PREFORK
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.execution.ctx.context import Context
 
@@ -61,7 +61,7 @@ def celery_signals() -> Iterator[None]:
         yield from lifespan.of_child(node)
     else:
         log.info("Celery tasks are served", queues=", ".join(app.settings.queue or app.settings.role))
-        yield from lifespan.of_worker(node, app.settings.queue)
+        yield from lifespan.of_worker(node, app.settings.queue, served=roles_of(app.settings))
 
 
 def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping[str, Any]) -> tuple[Node, App]:
@@ -86,6 +86,8 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
         # `select` alone would refuse a queue that Celery does not know, such as that of a Rota task.
         queues.select(list(queues))
         queues.deselect([name for name in queues if name not in app.settings.queue])
+    if celery.conf.worker_direct:
+        queues.select_add(worker_direct(node.hostname))
     if is_worker:
         options = {**options, "queues": list(app.settings.queue), "concurrency": concurrency, "hostname": node.hostname}
         lifespan.before_fork(node, options, log_level=app.settings.log_level)
@@ -93,6 +95,7 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
     selected = list(celery.amqp.queues.consume_from)
     for kind, task in list(celery.tasks.items()):
         app.job(kind, **settings.kind_options(task))(run_task)
+    setattr(run_task, FAILS_ON_CRASH, {kind for kind, task in celery.tasks.items() if settings.retries_crash(task)})
     app.lifespan(celery_signals)
     given, usual = sources().keys() | app._flags.keys(), Settings()
     defaults = {
@@ -102,7 +105,12 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
     }
     app._uncompared_settings = set(defaults)
     app._ordered_queues = settings.queue_order(celery) is not None
-    return node, app.override(**defaults, queue=_queues(celery, app, selected, options.get("exclude_queues", ())))
+    app.override(**defaults, queue=_queues(celery, app, selected, options.get("exclude_queues", ())))
+    if is_worker:
+        own = [handler.kind.queue for handler in app._handlers.values() if handler.function is not run_task]
+        settings.check_queues(celery, roles_of(app.settings), others=own)
+        settings.check_strategies(celery, roles_of(app.settings))
+    return node, app
 
 
 def _node_name(given: str | None) -> str:

@@ -49,7 +49,7 @@ from rota.worker.completions.raised import postponement, raised_outcome
 from rota.worker.completions.time_limit import KILLED, refuse_timeout, time_limit_of
 from rota.worker.completions.tracebacks import class_name, format_traceback, handler_frames
 from rota.worker.completions.transitions import RENEW_SHARE, Write
-from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.handler import FAILS_ON_CRASH, Handler
 from rota.worker.io.children.child_run import run_in_child
 from rota.worker.io.children.process_pool import ChildDied, ChildOptions, ProcessPool, kill_all
 from rota.worker.io.execution.admission import Admission
@@ -691,8 +691,9 @@ class Executor:
                 return self._on_error(run, run.timeout.limit.error(KILLED))
             self._admission.child_died(run)
             text = str(error) or "The job was cancelled by its worker"
+            final = job.kind in getattr(run.handler.function, FAILS_ON_CRASH, ())
             # The number of the signal or the exit status is part of the cause.
-            report = RunEnded(error=text, failure=Failure("ChildDied", cut_text(text)))
+            report = RunEnded(error=text, failure=Failure("ChildDied", cut_text(text)), final=final)
             self._log_failure(run, error, text=report.error)
         finally:
             self._leases.watchdog_state.remove(entry)
