@@ -68,6 +68,7 @@ lazy from rota.model.ids import BatchId, JobId
 lazy from rota.objects.store import ObjectInfo
 lazy from rota.queue.admin.answers import JobChanges, ListedJob
 lazy from rota.queue.batch_results import BatchResult
+lazy from rota.queue.client.io.joining import outside_transaction
 lazy from rota.queue.conditions import KeyLimit
 lazy from rota.queue.failures import JobFailure
 lazy from rota.queue.job import (
@@ -211,6 +212,7 @@ __all__ = [
     "forever_key",
     "merge_key",
     "open_key",
+    "outside_transaction",
     "queued_key",
     "replace_key",
     "throttle_key",

@@ -11,7 +11,7 @@ from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import Any, Concatenate, Self, Unpack, overload
+from typing import Any, Concatenate, Self, Unpack, cast, overload
 from uuid import UUID, uuid4
 
 from rota.app.declarations import Declarations, KindOrHandler
@@ -23,6 +23,7 @@ from rota.model.ids import BatchId, JobId
 from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
+from rota.queue.client.io import joining
 from rota.queue.conditions import checked_hold
 from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
 from rota.queue.key_sharing import batch_with_tasks, id_for_tenant, other_task_problem, with_task, with_tasks
@@ -65,10 +66,12 @@ lazy from rota.queue.client.io.backend import Backend, DatabaseBackend, JobContr
 lazy from rota.queue.client.io.batches import Batch
 lazy from rota.queue.client.io.callers_database import CallersDatabase
 lazy from rota.queue.client.io.database_client import DatabaseClient
+lazy from rota.queue.client.io.joining_backend import JoiningBackend
 lazy from rota.queue.client.io.results import not_found
 lazy from rota.queue.client.io.routing import Router
-lazy from rota.queue.client.io.streams import read_stream, read_stream_sync
+lazy from rota.queue.client.io.streams import NextItems, read_stream, read_stream_sync
 lazy from rota.queue.io.batch_results import read_results
+lazy from rota.queue.io.statements import queue_statements
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.recorder import StatsRecorder
@@ -181,6 +184,7 @@ class App(Declarations):
             lambda: self.settings,
             of_tenant=lambda t: self._at_home(t).webhooks,
             replays=self._event_replays,
+            is_in_memory=lambda: self._is_in_memory,
         )
 
     # Commands on exec servers
@@ -365,22 +369,26 @@ class App(Declarations):
         return self._router if self.settings.databases or self._router.database_of else self._database_backend
 
     @property
+    def _is_in_memory(self) -> bool:
+        return self._replacement is not None
+
+    @property
     def _sender(self) -> Backend | RecordingBackend:
-        """The backend for signals, messages and wakes, whose job may be in a framework's open transaction."""
+        """The backend for signals, messages and wakes."""
         return self._joining(self._backend) if CURRENT.get() is None else self._recording(self._backend)
 
     def _joining(self, backend: Backend) -> Backend:
-        join = framework.current.join_transaction
-        return backend if join is None or self._replacement is not None else join(backend)
+        """Returns the backend with a framework's open transaction as the default `conn`."""
+        if self._is_in_memory or joining.transactions() is None:
+            return backend
+        return cast("Backend", JoiningBackend(backend))
 
     def _recording(self, backend: Backend) -> RecordingBackend:
         return RecordingBackend(self._joining(backend), backend, self._replacement or self._router)
 
     def _event_replays(self) -> RecordingBackend | None:
-        """Returns what records a task's webhook events. They join no framework's transaction."""
-        if CURRENT.get() is None:
-            return None
-        return RecordingBackend(self._backend, self._backend, self._replacement or self._router)
+        """Returns what records a task's webhook events."""
+        return None if CURRENT.get() is None else self._recording(self._backend)
 
     async def _store(self) -> Store:
         """Returns the job store, for commands and tests."""
@@ -425,9 +433,9 @@ class App(Declarations):
         return CallersDatabase(conn, schema=self.settings.schema, blocking=blocking)
 
     def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T:
-        """Runs a method for `app.sync`. With `conn`, it runs in this thread, which owns that connection."""
+        """Runs a method for `app.sync`. In a transaction, it runs in this thread, which owns the connection."""
         if (joined := self._joined(options.get("conn"), blocking=True)) is None:
-            return self._backend.wait_for(lambda: method(*args, **options))
+            return joining.block_on(self._backend.wait_for, method, *args, **options)
         return without_loop(method(*args, **options | {"conn": joined}))
 
     async def _backend_with(self, job: JobId, conn: Any) -> Backend:
@@ -521,7 +529,7 @@ class App(Declarations):
         jobs = [inheriting(job, running) if inherits or job.tenant is NO_TENANT else job for job in jobs]
         if context is not None or self._hooks.enqueue_middleware or (tracing.API in sys.modules and tracing.tracer()):
             return MiddlewareBackend(self._recording(backend), self._hooks.enqueue_middleware, self._registry), jobs
-        return backend if framework.current.join_transaction is None else self._joining(backend), jobs
+        return backend if framework.current.transactions is None else self._joining(backend), jobs
 
     def _prepare_batch(
         self, jobs: Sequence[NewJob], then: Then | None
@@ -545,8 +553,8 @@ class App(Declarations):
             payload: The job's input. For `@app.task`, a dict of the arguments. For `@app.job`, any value
                 that Rota can store, such as a dict, a dataclass or a pydantic model.
             conn: Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists
-                only if that commits. Without `conn`, the job is committed when this call returns, unless the Django
-                setting `ROTA_ATOMIC_ENQUEUE` applies.
+                only if that commits. Without `conn`, the job joins Django's open transaction, or else is committed
+                when this call returns.
             **options: The keys of `JobOptions`, such as `priority`, `delay_s`, `dedupe` and `queue`.
 
         Returns:
@@ -617,6 +625,7 @@ class App(Declarations):
         yield collected
         collected.added = await self.enqueue_batch(collected.waiting, then=follow_up, conn=conn)
 
+    @joining.reads
     async def batch_status(self, batch_id: BatchId) -> BatchStatus:
         """Returns the number of the batch's jobs in each state, and its follow-up job once all have ended.
 
@@ -625,11 +634,12 @@ class App(Declarations):
         """
         batch_id = batch_id_of(batch_id)
         queue = await self._queue_with(batch=batch_id)
-        await note_poll(queue.batch_reader, batch_id)
+        await self._note_poll(batch_id, queue)
         status = await queue.batch(batch_id)
         waiting.polled(batch_id, ended=not status.open)
         return status
 
+    @joining.reads
     async def batch_results(
         self, batch_id: BatchId, *, after: JobId | None = None, limit: int | None = None
     ) -> list[BatchResult]:
@@ -649,11 +659,23 @@ class App(Declarations):
         check_limit(limit)
         batch_id, after = batch_id_of(batch_id), None if after is None else job_id_of(after)
         queue = await self._queue_with(batch=batch_id)
-        await note_poll(queue.batch_reader, batch_id)
+        await self._note_poll(batch_id, queue)
         return await read_results(
             queue.batch_reader, batch_id, after=after, limit=limit, decode=self._registry.decode_result
         )
 
+    async def _note_poll(self, batch_id: BatchId, queue: JobControl) -> None:
+        """The record is Rota's own, so it stays outside the caller's transaction."""
+
+        async def on_own_connection() -> None:
+            await note_poll((await self._queue_with(batch=batch_id)).batch_reader, batch_id)
+
+        if not joining.is_joining():
+            await note_poll(queue.batch_reader, batch_id)
+        elif CURRENT.get() is not None:
+            await joining.apart(on_own_connection)
+
+    @joining.writes
     async def cancel(
         self,
         job_id: UUID | str | Enqueued,
@@ -672,8 +694,7 @@ class App(Declarations):
             children: Also cancels the job's children and their descendants.
             reason: The reason, which is stored with each cancelled job.
             force: Skips the compensation, or interrupts it.
-            conn: Your own connection, as for `enqueue`. The job is cancelled only if its transaction commits, and is
-                locked until then. Without `conn`, the call commits on its own, also with `ROTA_ATOMIC_ENQUEUE`.
+            conn: Your own connection, as for `enqueue`. The job is cancelled only if its transaction commits.
 
         Returns:
             `State.CANCELLED` if the job was queued, `State.RUNNING` if it is running and was asked to stop, or None
@@ -730,6 +751,7 @@ class App(Declarations):
         text = encode_message(name, value, key)
         return await self._sender.send(await self._recipient(job, conn), name, text, key, conn=conn)
 
+    @joining.reads
     async def find(self, key: Dedupe, *, tenant: str | None = None, conn: Any = None) -> Enqueued | None:
         """Returns the job that holds a unique key, or None: `job = await app.find(rota.open_key("order-7"))`.
 
@@ -778,6 +800,7 @@ class App(Declarations):
         """
         return await self._sender.end_sleeps(job_id_of(job), checked_sleep_name(name), conn=conn)
 
+    @joining.writes
     async def move(
         self,
         job_id: JobId,
@@ -836,9 +859,11 @@ class App(Declarations):
             ResultTimeout: The job did not end in time. It is not cancelled.
             JobNotFound: No job has this ID.
             EnqueueError: `job` is a duplicate whose key was held by a job of another task.
-            RotaError: A task calls this without a timeout, and a unique key makes the job wait for that task.
+            RotaError: The caller's Django transaction has added or changed the job, or has sent it something. Or a task
+                calls this without a timeout, and a unique key makes the job wait for that task.
             DatabaseError: The database cannot be used.
         """
+        await self._check_wait(job_id_of(job))
         if isinstance(job, Enqueued) and job._task is not None:
             await self._check_task(job)
         if timeout_s != 0 and (running := CURRENT.get()):
@@ -854,6 +879,19 @@ class App(Declarations):
         answer = (await (await backend.asked()).results([duplicate.id])).get(duplicate.id)
         if answer is not None and (problem := other_task_problem(duplicate, answer.kind)):
             raise EnqueueError(problem)
+
+    async def _check_wait(self, job_id: JobId) -> None:
+        if not self._is_in_memory:
+            await joining.attempt(lambda: self._refuse_uncommitted(job_id), is_write=False)
+
+    def _check_wait_sync(self, job_id: JobId) -> None:
+        if not self._is_in_memory:
+            joining.attempt_sync(lambda: self._refuse_uncommitted(job_id), is_write=False)
+
+    async def _refuse_uncommitted(self, job_id: JobId) -> None:
+        database = await cast("DatabaseBackend", await self._backend_with(job_id, None))._database()
+        if await queue_statements(database).fetch("awaits_own_commit.sql", job_id):
+            raise joining.endless_wait(f"job {job_id}")
 
     async def _record_wait(self, running: JobId, awaited: JobId, *, has_timeout: bool) -> None:
         # The wait itself outlasts an outage, and needs no privilege to write.
@@ -876,10 +914,16 @@ class App(Declarations):
             DatabaseError: The database cannot be used.
         """
         job_id = job_id_of(job)
-        return read_stream(lambda: self._backend.stream(job_id), checked_offset(offset))
+
+        async def opening() -> NextItems:
+            await self._check_wait(job_id)
+            return await self._backend.stream(job_id)
+
+        return read_stream(opening, checked_offset(offset))
 
     # Monitoring
 
+    @joining.reads
     async def status(self, job: UUID | str | Enqueued, *, conn: Any = None) -> JobStatus:
         """Returns a job's state, progress and result, without waiting for it to end.
 
@@ -901,6 +945,7 @@ class App(Declarations):
         result = self._registry.result_in_status(row)
         return status_of(row, result=result, waits=await backend.waits(job_id) if is_deferred(row) else ())
 
+    @joining.reads
     async def steps(self, job: UUID | str | Enqueued) -> list[StepStatus]:
         """Returns a job's stored steps in order, followed by the signals that no wait has received yet.
 
@@ -918,6 +963,7 @@ class App(Declarations):
             raise not_found(job_id)
         return [step_status_of(step) for step in steps]
 
+    @joining.reads
     async def position(self, job: JobId | Enqueued) -> QueuePosition | None:
         """Returns a job's position in the queue for exec server slots.
 
@@ -935,6 +981,7 @@ class App(Declarations):
         """
         return await self._backend.position(job.id if isinstance(job, Enqueued) else job)
 
+    @joining.reads
     async def admin_jobs(self, viewer: Viewer) -> dict[str, Any]:
         """Returns an overview of the queue for an admin page, as JSON values. The caller must check permissions.
 
@@ -953,6 +1000,7 @@ class App(Declarations):
 
     # Pausing
 
+    @joining.writes
     async def pause(
         self,
         kind: KindOrHandler | None = None,
@@ -990,6 +1038,7 @@ class App(Declarations):
         by_job = running.job.id if running and tenant is not None and running.job.tenant == tenant else None
         await store.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
 
+    @joining.writes
     async def resume(
         self,
         kind: KindOrHandler | None = None,
@@ -1006,10 +1055,12 @@ class App(Declarations):
         scope, name = self._scope(kind, queue, tenant, everything)
         return await (await self._at_home(tenant)._backend.asked()).resume(scope, name)
 
+    @joining.reads
     async def pauses(self) -> list[Pause]:
         """Returns the pauses in effect, each with its note, its author and its end time."""
         return await (await self._backend.asked()).pauses()
 
+    @joining.writes
     async def hold_key(self, key: str, *, for_s: Duration) -> None:
         """Lets no job with this `KeyLimit` key start for a time, such as after an HTTP 429. Running jobs continue.
 
@@ -1171,8 +1222,8 @@ def _blocking[**P, T](
 class SyncApp:
     """The type of `app.sync`: blocking versions of the methods of `App`, for code without asyncio.
 
-    `conn` may be a psycopg, SQLAlchemy or Django connection. Calls without `conn` use Rota's own connections, which all
-    threads share and which are closed shortly after the last call.
+    `conn` may be a psycopg, SQLAlchemy or Django connection. Calls without `conn` join Django's open transaction.
+    Otherwise they use Rota's own connections, which all threads share and which are closed shortly after the last call.
     """
 
     def __init__(self, app: App) -> None:
@@ -1271,6 +1322,7 @@ class SyncApp:
             RotaError: An event loop is running in this thread, and the call would block it. The errors of
                 `App.result` apply too.
         """
+        self._app._check_wait_sync(job_id_of(job))
         if isinstance(job, Enqueued) and job._task is not None:
             self._app._backend.wait_for(lambda: self._app._check_task(job))
         if timeout_s != 0 and (running := CURRENT.get()):
@@ -1287,4 +1339,5 @@ class SyncApp:
                 `App.stream` apply too.
         """
         job_id, offset = job_id_of(job), checked_offset(offset)
+        self._app._check_wait_sync(job_id)
         return read_stream_sync(self._app._backend.stream_sync(job_id), offset)

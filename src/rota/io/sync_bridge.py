@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from rota.io import at_exit, eventlet_support, gevent_support
 from rota.io.at_fork import after_fork_in_child, is_uwsgi_master
+from rota.io.loop_local import in_event_loop
 from rota.io.timeouts import is_set_within
 
 IDLE_S: Final = 1.0
@@ -118,6 +119,12 @@ def running_loop(*, keep_open: bool = False) -> Iterator[asyncio.AbstractEventLo
             serving.calls -= 1
         if serving.ends_with_call and not serving.calls:
             serving.exit()
+
+
+def runs_here() -> bool:
+    """Returns whether the caller runs on the shared event loop."""
+    serving = _Process.serving
+    return serving is not None and in_event_loop() and asyncio.get_running_loop() is serving.loop
 
 
 def wait_for[T](work: Coroutine[Any, Any, T]) -> T:

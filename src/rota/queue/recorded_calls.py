@@ -149,20 +149,19 @@ def size_of(request: Request) -> int:
     return _JOB_BYTES * (len(request.jobs) + 1) + sum([len(job.payload) for job in request.jobs])
 
 
-def for_later_record(request: Request, reply: Reply, *, is_uncommitted: bool, may_join: bool) -> Reply | None:
+def for_later_record(request: Request, reply: Reply, *, is_uncommitted: bool) -> Reply | None:
     """Returns the reply with its proof, if it needs one. Returns None if nothing can show that it has committed.
 
     Args:
         request: The request.
         reply: Its reply.
         is_uncommitted: Whether it was made on the task's connection, whose transaction is still open.
-        may_join: Whether it may have joined a framework's transaction. A `Send` does so only together with its job.
     """
-    if not (is_uncommitted or may_join):
+    if not is_uncommitted:
         return reply
     proof: UUID | None
     if isinstance(request, Send):
-        proof = None if is_uncommitted else request.job_id
+        proof = None
     elif isinstance(request, Emit):
         # An event without deliveries is not stored, so it does no harm to repeat it.
         proof = reply.event_id if reply.deliveries else None

@@ -1,4 +1,4 @@
--- Cancels the children that are added after their parent was cancelled with its children.
+-- Cancels jobs, and the children that are added after their parent was cancelled with its children.
 --
 -- Such a cancellation records the job and each descendant here, locks their rows, and then searches for children again.
 -- A transaction that has added a child locks the parent as it commits, and then reads this table. So one of the two sees
@@ -115,3 +115,78 @@ END
 $$;
 CREATE TRIGGER parents_follow AFTER DELETE ON :"schema".ended_jobs REFERENCING OLD TABLE AS deleted
     FOR EACH STATEMENT EXECUTE FUNCTION :"schema".forget_cancelled_parents();
+
+-- See cancel.sql.
+CREATE FUNCTION :"schema".cancel_jobs(uuid[], text, timestamptz, boolean)
+    RETURNS TABLE(id uuid, batch_id uuid, state text, notified bigint) LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    WITH clock AS MATERIALIZED (
+        -- An application's transaction may have begun long before its request.
+        SELECT coalesce($3::timestamptz, now()) AS now, coalesce($3, statement_timestamp()) AS asked_at
+    ), held AS MATERIALIZED (
+        SELECT given.id, locked.state, locked.leased_by, locked.batch_id, locked.place, locked.compensates
+        FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (
+            SELECT o.state, o.leased_by, o.batch_id, o.place, o.compensates IS TRUE AND NOT $4::boolean AS compensates
+            FROM :"schema".open_jobs AS o WHERE o.id = given.id FOR UPDATE
+        ) AS locked
+    ), ended AS (
+        DELETE FROM :"schema".open_jobs AS j USING held
+        WHERE j.id BETWEEN held.id AND held.id AND held.state = 'queued' AND NOT held.compensates
+        RETURNING j.*
+    ), kept AS (
+        INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, progress_step, :carried_columns)
+        SELECT 'cancelled', clock.now, coalesce(set_aside_due, run_after), tries, $2::text, progress, progress_step, :carried_columns
+        FROM ended CROSS JOIN clock
+    ), asked AS (
+        UPDATE :"schema".open_jobs AS j
+        SET cancel_asked_at = coalesce(j.cancel_asked_at, clock.asked_at),
+            last_error = CASE WHEN j.cancel_asked_at IS NULL THEN $2 ELSE j.last_error END
+        FROM held CROSS JOIN clock
+        WHERE j.id BETWEEN held.id AND held.id AND held.state = 'leased' AND NOT held.compensates
+        RETURNING j.leased_by
+    ), requested AS (
+        UPDATE :"schema".open_jobs AS j
+        SET compensation_asked_at = clock.asked_at, compensation_epoch = j.lease_epoch, compensation_reason = $2,
+            last_error = $2, run_after = least(j.run_after, clock.now)
+        FROM held CROSS JOIN clock
+        WHERE j.id BETWEEN held.id AND held.id AND held.compensates AND j.compensation_asked_at IS NULL
+        RETURNING j.kind, j.state
+    ), woken AS (
+        SELECT :"schema".wake(array_agg(DISTINCT kind), $3) FROM requested WHERE state = 'queued' HAVING count(*) > 0
+    ), notified AS (
+        SELECT pg_notify(:'channel', '!' || leased_by) FROM (SELECT DISTINCT leased_by FROM asked) AS holder
+        UNION ALL
+        SELECT pg_notify(:'schema' || '_runners', CASE held.state WHEN 'queued' THEN 'ended:' ELSE 'cancel:' END || held.id)
+        FROM held WHERE held.place <> 'worker'
+    )
+    SELECT held.id, held.batch_id,
+           CASE WHEN held.state = 'queued' AND NOT held.compensates THEN 'cancelled' ELSE held.state END AS state,
+           (SELECT count(*) FROM notified) + (SELECT count(*) FROM woken) AS notified
+    FROM held;
+END
+$$;
+
+-- See descendants.sql.
+CREATE FUNCTION :"schema".descendants(uuid[], boolean) RETURNS TABLE(id uuid, is_open boolean)
+    LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    WITH RECURSIVE family(id, open) AS (
+        SELECT given.id, false FROM unnest($1::uuid[]) AS given(id)
+        UNION
+        SELECT child.id, child.open
+        FROM family CROSS JOIN LATERAL (
+            SELECT o.id, o.created_at, true AS open FROM :"schema".open_jobs AS o WHERE o.parent_id = family.id
+            UNION ALL
+            SELECT e.id, e.created_at, false FROM :"schema".ended_jobs AS e WHERE e.parent_id = family.id
+        ) AS child
+        WHERE $2::boolean OR (child.created_at > (
+            SELECT :"schema".compensating_since(parent.id) FROM :"schema".open_jobs AS parent
+            WHERE parent.id = family.id AND parent.compensation_asked_at IS NOT NULL)) IS NOT TRUE
+    )
+    SELECT family.id, family.open AS is_open FROM family;
+END
+$$;

@@ -588,6 +588,9 @@ BEGIN
     IF NOT FOUND THEN
         PERFORM FROM :"schema".pending_successes AS p ORDER BY p.job_id LIMIT 1;
     END IF;
+    IF NOT FOUND THEN
+        PERFORM FROM :"schema".pending_cancels AS p ORDER BY p.id LIMIT 1;
+    END IF;
     RETURN FOUND;
 END
 $$;
@@ -605,6 +608,7 @@ BEGIN
     END IF;
     -- Here, because the workers of every release call this function before they sweep.
     PERFORM :"schema".apply_successes();
+    PERFORM :"schema".apply_left_cancels();
     SELECT array_agg(c.xact), array_agg(c.id) INTO xacts, ids
     FROM (SELECT c.xact, c.id FROM :"schema".dependency_changes AS c ORDER BY c.xact, c.id LIMIT 10000
           FOR UPDATE SKIP LOCKED) AS c;

@@ -46,6 +46,8 @@ CREATE FUNCTION :"schema".grant_rules()
            (109, true, 'INSERT',  'console_audit',   'SELECT, INSERT, UPDATE, DELETE', '{retention_periods}'),
            -- This marker only selects the roles to check. Their oldest grants name servers, but not messages.
            (101, true,  'INSERT', 'servers',         NULL,      '{}'),
+           (101, false, 'DELETE', 'open_jobs',       'INSERT',  '{pending_cancels}'),
+           (101, false, 'INSERT', 'starts',          NULL,      '{pending_holds}'),
            (101, false, 'SELECT', 'dependencies',    NULL,      '{deleted_dependents}'),
            (101, false, NULL,     'messages',        NULL,      '{rejected_values}'),
            (101, false, 'INSERT', 'tries',           'SELECT, INSERT', '{cancelled_parents}'),

@@ -16,7 +16,7 @@ from rota.io.posix_only import require_posix
 from rota.io.postgres.statements import Statements
 from rota.model.ids import Holder, JobId
 from rota.queue.arguments.validation import DELAY_S_MAX
-from rota.queue.client.io import adapters
+from rota.queue.client.io import adapters, joining
 from rota.queue.declarations.registry import kind_of
 from rota.queue.io.statements import queue_sql, queue_statements
 from rota.queue.io.store import Store
@@ -32,6 +32,7 @@ from rota.webhooks.io.kind import WebhookKind
 DRAIN_S_MAX: Final = 60.0
 POLL_S: Final = 0.02
 """How often `drain` checks whether work is left."""
+_HAS_SCHEMA: Final = "SELECT true AS found WHERE to_regnamespace($1::text) IS NOT NULL"
 READ_MAX: Final = 10_000
 """The most jobs of one kind that an assertion reads."""
 
@@ -62,7 +63,30 @@ async def drain(
     if not 0 <= left_s <= DELAY_S_MAX:
         raise ValueError(f"Invalid for_s={for_s!r}: pass a time between 0 and 100 years.")
     with unfrozen_loop():
+        await _refuse_uncommitted(app)
         await _drain(app, timeout_s=timeout_s, left_s=left_s, replay_steps=replay_steps)
+
+
+async def _refuse_uncommitted(app: App) -> None:
+    """The worker would not see the jobs of a Django `TestCase`, and would return at once."""
+    if app._is_in_memory or (transactions := joining.transactions()) is None:
+        return
+    backend, schema = app._client.backend, app.settings.schema
+    text = queue_sql("any_own_job.sql", schema)
+
+    async def has_own_jobs() -> bool:
+        return bool(await (await app._database()).fetch(text))
+
+    # Django refuses the use of its connection in an event loop, but the driver does not.
+    around = [each for each in transactions.around_loop() if each.alias == (backend._target().name or each.alias)]
+    drivers = [each.connection for each in around if each.vendor == "postgresql"]
+    found = any(
+        adapters.fetch_on_sync(conn, _HAS_SCHEMA, [schema], schema=schema)
+        and adapters.fetch_on_sync(conn, text, [], schema=schema)
+        for conn in drivers
+    )
+    if found or await joining.attempt(has_own_jobs, is_write=False) == (True,):
+        raise joining.endless_wait("a job in drain()")
 
 
 async def _drain(app: App, *, timeout_s: float, left_s: float, replay_steps: bool) -> None:

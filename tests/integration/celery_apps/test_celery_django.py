@@ -24,7 +24,7 @@ def project(folder, own_dsn, jobs_dsn, **conf):
     database = {key.upper().replace("DB", ""): value for key, value in conninfo_to_dict(own_dsn).items()}
     (folder / "settings.py").write_text(
         f"DATABASES = {{'default': {database | {'ENGINE': 'django.db.backends.postgresql'}}}}\n"
-        "INSTALLED_APPS = ['orders', 'rota.contrib.django']\nSECRET_KEY = 'test'\nROTA_ATOMIC_ENQUEUE = True\n"
+        "INSTALLED_APPS = ['orders', 'rota.contrib.django']\nSECRET_KEY = 'test'\n"
     )
     (folder / "orders" / "migrations").mkdir(parents=True)
     for name, text in {"__init__": "", "migrations/__init__": "", "migrations/0001_initial": MIGRATION}.items():

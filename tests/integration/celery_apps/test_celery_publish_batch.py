@@ -152,7 +152,7 @@ def test_a_task_joins_the_transaction_of_its_send_and_not_of_its_flush(tmp_path,
     database = {key.upper().replace("DB", ""): value for key, value in conninfo_to_dict(migrated_dsn).items()}
     (tmp_path / "settings.py").write_text(
         f"DATABASES = {{'default': {database | {'ENGINE': 'django.db.backends.postgresql'}}}}\n"
-        "INSTALLED_APPS = ['rota.contrib.django']\nSECRET_KEY = 'test'\nROTA_ATOMIC_ENQUEUE = True\n"
+        "INSTALLED_APPS = ['rota.contrib.django']\nSECRET_KEY = 'test'\n"
     )
     shop = Shop(tmp_path, migrated_dsn, broker_transport_options={"transactional": transactional})
     shop.environ |= {"ROTA_DSN": "", "DJANGO_SETTINGS_MODULE": "settings"}

@@ -1,4 +1,4 @@
-"""With ROTA_ATOMIC_ENQUEUE or Django's tasks, a call between steps happens once, in Django's transaction."""
+"""A call between steps happens once, in Django's transaction."""
 
 import pytest
 
@@ -10,8 +10,7 @@ pytestmark = pytest.mark.ci
 shop, shop_template = django_project.shop, django_project.shop_template
 
 PROGRAM = """
-import asyncio, contextlib, django, django.conf
-django.conf.settings.ROTA_ATOMIC_ENQUEUE = True
+import asyncio, contextlib, django
 django.setup()
 from django.db import transaction
 from rota.contrib.django import make_app

@@ -1,4 +1,4 @@
-"""With ROTA_ATOMIC_ENQUEUE, a committed job gets a signal or message at once, even inside `atomic()`."""
+"""With `outside_transaction`, a committed job gets a signal or message at once, even inside `atomic()`."""
 
 import pytest
 
@@ -11,7 +11,7 @@ SHOP = """
     parts = conninfo_to_dict(os.environ["ROTA_DSN"])
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": parts.pop("dbname"), "OPTIONS": parts}
     apps = ["rota.contrib.django"]
-    settings.configure(DATABASES={"default": database}, INSTALLED_APPS=apps, ROTA_ATOMIC_ENQUEUE=True)
+    settings.configure(DATABASES={"default": database}, INSTALLED_APPS=apps)
     django.setup()
     from asgiref.sync import async_to_sync
     from django.db import transaction
@@ -31,8 +31,9 @@ def test_a_transaction_can_wait_for_the_answer_of_a_committed_job(site):
         job = listen.using(dedupe=rota.open_key("cart")).enqueue()
         with transaction.atomic():
             listen.enqueue()
-            app.sync.signal(job, "go", 1)
-            async_to_sync(app.send)(rota.open_key("cart"), "add", "tea")
+            with rota.outside_transaction():
+                app.sync.signal(job, "go", 1)
+                async_to_sync(app.send)(rota.open_key("cart"), "add", "tea")
             print(app.sync.result(job, timeout_s=60))
             transaction.set_rollback(True)
     """

@@ -55,13 +55,22 @@ def test_enqueueing(store, tmp_path):
     succeed([sys.executable, "-m", "unittest", "suites.without_worker"], tmp_path, environ(store))
 
 
-def test_atomic_enqueue(store, dsn, tmp_path):
+@pytest.mark.parametrize(
+    ("suite", "options"),
+    [
+        ("atomic", {}),
+        ("every_call", {}),
+        pytest.param("every_call", {"server_side_binding": True}, marks=pytest.mark.ci),
+    ],
+)
+def test_calls_join_the_transaction(store, dsn, tmp_path, suite, options):
     databases = {
         alias: {"ENGINE": "django.db.backends.postgresql", **json.loads(environment(address)["SHOP_DATABASE"])}
         for alias, address in (("default", store), ("other", dsn))
     }
-    variables = environ(store, DATABASES=databases, ROTA_ATOMIC_ENQUEUE=True)
-    succeed([sys.executable, "-m", "unittest", "suites.atomic"], tmp_path, variables)
+    databases["default"]["OPTIONS"] = databases["default"].get("OPTIONS", {}) | options
+    variables = environ(store, DATABASES=databases)
+    succeed([sys.executable, "-m", "unittest", f"suites.{suite}"], tmp_path, variables)
 
 
 def test_tasks_on_a_worker(store, tmp_path):

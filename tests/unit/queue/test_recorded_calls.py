@@ -45,11 +45,10 @@ def test_a_reply_is_restored_and_only_a_new_job_proves_its_commit():
     reply = Reply([Enqueued(UUID(int=1), False), Enqueued(ID, True)], UUID(int=2))
     assert decode_reply(encode_reply(reply)) == reply
     enqueue, send = Enqueue("enqueue_many", [JOB, JOB]), Send("send", ID, ("chat", "1", None))
-    assert for_later_record(enqueue, reply, is_uncommitted=False, may_join=False) == reply
-    assert for_later_record(enqueue, reply, is_uncommitted=True, may_join=False).proof == ID
-    assert for_later_record(enqueue, Reply(reply.jobs[:1]), is_uncommitted=True, may_join=False) is None
-    assert for_later_record(send, Reply(), is_uncommitted=False, may_join=True).proof == ID
-    assert for_later_record(send, Reply(), is_uncommitted=True, may_join=False) is None
+    assert for_later_record(enqueue, reply, is_uncommitted=False) == reply
+    assert for_later_record(enqueue, reply, is_uncommitted=True).proof == ID
+    assert for_later_record(enqueue, Reply(reply.jobs[:1]), is_uncommitted=True) is None
+    assert for_later_record(send, Reply(), is_uncommitted=True) is None
 
 
 def test_the_error_for_a_celery_task_names_its_cause():

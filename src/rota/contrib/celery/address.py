@@ -24,7 +24,7 @@ class Options(msgspec.Struct, frozen=True):
     """Rota's entries of `broker_transport_options`. docs/reference/celery.md describes them."""
 
     app: str | None = None
-    transactional: bool = False
+    transactional: bool | None = None
     priority_order: Literal["lowest_first", "highest_first"] | None = None
     report_as: Literal["redis"] | None = None
 

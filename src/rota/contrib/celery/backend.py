@@ -18,9 +18,12 @@ from celery.utils.log import get_logger
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
 from rota.contrib.celery import address, passwords
-from rota.contrib.celery.broker import Broker, broker_of_results, sent_once
+from rota.contrib.celery.broker import SQL, Broker, broker_of_results, sent_once
 from rota.errors import DatabaseAway, SettingsError
 from rota.io import patches
+from rota.io.postgres.database import statement
+from rota.queue.client.io.adapters import fetch_on_sync
+from rota.queue.client.io.joining import endless_wait
 from rota.reflection.lazy_attribute import lazy_attribute
 
 POLL_S_MIN: Final = 0.0005
@@ -121,9 +124,18 @@ class Backend(KeyValueStoreBackend):
     def wait_for_pending(self, result: Any, *, callback: Any = None, propagate: bool = True, **options: Any) -> Any:
         """Waits for one result."""
         self._ensure_not_eager()
+        # Only the first tasks of a workflow have jobs yet.
+        self._refuse_uncommitted(task.id for task in _tasks_of(_ancestors(result)))
         for _, meta in self.get_many([result.id], **options):
             result._maybe_set_cache(meta)
         return result.maybe_throw(propagate=propagate, callback=callback)
+
+    def _refuse_uncommitted(self, task_ids: Iterable[str]) -> None:
+        if (conn := self._broker.transaction(is_write=False)) is None or not (ids := list(map(str, task_ids))):
+            return
+        schema = self._broker.app.settings.schema
+        for row in fetch_on_sync(conn, statement(SQL, "awaits_own_commit.sql", schema), [ids], schema=schema):
+            raise endless_wait(f"task {row['task_id']}")
 
     def get_many(
         self,
@@ -141,6 +153,8 @@ class Backend(KeyValueStoreBackend):
         `on_interval` is not called for each poll, because Celery's own callback reads every earlier task of a workflow.
         """
         seen: dict[str, bytes | None] = dict.fromkeys(task_ids)
+        if max_iterations is None:
+            self._refuse_uncommitted(seen)
         began, polls_left = time.monotonic(), max_iterations or inf
         callback_at = began
         while True:
@@ -229,6 +243,11 @@ def _raise_earlier_error(result: Any) -> None:
             task._maybe_set_cache(dict(ready[task.id]))
         if task._cache is not None or task.id not in ids:
             task.maybe_throw()
+
+
+def _ancestors(result: Any) -> Iterator[Any]:
+    while (result := result.parent) is not None:
+        yield result
 
 
 def _tasks_of(results: Iterable[Any]) -> Iterator[Any]:

@@ -20,6 +20,7 @@ from rota.io.importing import import_app
 from rota.io.postgres import framework
 from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
+from rota.queue.client.io import joining
 from rota.queue.job import NewJob, throttle_key
 from rota.queue.key_sharing import KEY_ADVICE
 from rota.reflection.lazy_attribute import lazy_attribute
@@ -78,13 +79,23 @@ class Broker:
             framework.register(migration_advice=advice)
         return project.DjangoApp(dsn=dsn)
 
-    def transaction(self) -> Any:
-        """Returns the Django connection whose transaction a message joins, or None."""
-        if not self.options.transactional:
-            return None
-        from rota.contrib.django import conf  # noqa: PLC0415 - needs Django
+    def transaction(self, *, is_write: bool = True) -> Any:
+        """Returns the Django connection whose transaction a message joins, or None.
 
-        return conn if (conn := conf.connection()).in_atomic_block else None
+        A broker in another database is like any other broker, unless the option `transactional` demands a join.
+        """
+        if self.options.transactional is False or not uses_django() or self.app._is_in_memory:
+            return None
+        app, is_required = self.app, is_write and bool(self.options.transactional)
+
+        async def connection() -> Any:
+            return joining.connection_to(app._client.backend)
+
+        if not is_required and app.settings.databases and not app._router.default():
+            return None
+        found = joining.attempt_sync(connection, is_write=is_required)
+        # Without autocommit, nothing would commit the messages that a worker sends after a task.
+        return found[0] if found and found[0].in_atomic_block else None
 
     @property
     def has_database(self) -> bool:

@@ -176,8 +176,8 @@ class JobAdmin(admin.ModelAdmin):
         reason = f"Cancelled by {request.user} in the admin"
         # One statement per job: a statement that waits for a row while it locks others can deadlock with an enqueue.
         ids = sorted(str(job.pk) for job in queryset)
-        cancel = queue_sql("cancel.sql", conf.schema())
-        states = [row["state"] for job_id in ids for row in _fetch(cancel, [job_id], reason, None, False)]
+        cancel = queue_sql("cancel_at_commit.sql", conf.schema())
+        states = [row["state"] for job_id in ids for row in _fetch(cancel, [job_id], reason, False, False)]
         cancelled = states.count("cancelled")
         self.message_user(request, f"{cancelled} jobs are cancelled, {len(states) - cancelled} were asked to stop.")
 

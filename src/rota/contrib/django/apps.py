@@ -9,7 +9,7 @@ from django.db import router
 from django.db.backends.signals import connection_created
 from django.db.models.signals import post_migrate, pre_migrate
 
-from rota.contrib.django import cleanup, conf, isolation, migration_order, project, queries
+from rota.contrib.django import atomic, cleanup, conf, isolation, migration_order, project, queries
 from rota.contrib.django.router import JobRouter
 from rota.errors import SettingsError
 from rota.formats.hints import MANAGE_PY, ROTA
@@ -28,6 +28,8 @@ class RotaConfig(AppConfig):
     def ready(self) -> None:
         """Installs the router, the system check, and the hooks for the connections of jobs and for tests."""
         ROTA.text = command_name.inherited(MANAGE_PY)
+        conf.check_atomic_enqueue()
+        atomic.TRANSACTIONS.watch_from_start()
         if not any(isinstance(installed, JobRouter) for installed in router.routers):
             router.routers.insert(0, JobRouter())
         with suppress(SettingsError):  # The first use reports an invalid ROTA_DATABASES.

@@ -72,9 +72,13 @@ def autodiscovers() -> bool:
     return bool(getattr(settings, "ROTA_AUTODISCOVER", True))
 
 
-def atomic_enqueue() -> bool:
-    """Whether every enqueue joins Django's open transaction."""
-    return bool(settings.configured and getattr(settings, "ROTA_ATOMIC_ENQUEUE", False))
+def check_atomic_enqueue() -> None:
+    """Raises `SettingsError` if the project asks for enqueues that survive a rollback."""
+    if not getattr(settings, "ROTA_ATOMIC_ENQUEUE", True):
+        raise SettingsError(
+            "ROTA_ATOMIC_ENQUEUE cannot be turned off: every call joins Django's open transaction. Remove the setting, "
+            "and put each call that must survive a rollback inside `with rota.outside_transaction():`."
+        )
 
 
 def task_modules() -> list[str]:

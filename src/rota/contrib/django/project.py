@@ -17,6 +17,7 @@ from rota.app import App
 from rota.app.declarations import DECLARERS
 from rota.contrib import celery_app
 from rota.contrib.django import conf, discovery, isolation
+from rota.contrib.django.atomic import TRANSACTIONS
 from rota.contrib.django.connections import with_connection_cleanup
 from rota.contrib.django.dsn import project_databases
 from rota.errors import SettingsError
@@ -27,7 +28,6 @@ from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.settings import Settings
 from rota.settings.django_setting import django_settings_module
 from rota.worker.handlers.handler import AROUND, Handler
-lazy from rota.contrib.django.atomic import AtomicBackend
 lazy from rota.contrib.django.checks import report
 lazy from rota.worker.io.worker import Worker
 
@@ -58,17 +58,11 @@ def make_app(**options: Any) -> App:
     return app
 
 
-def _join_transaction(backend: Any) -> Any:
-    if not conf.atomic_enqueue():
-        return backend
-    return AtomicBackend(backend)
-
-
 def _log_ignored(app: App, *, runs_tasks: bool) -> None:
     report.log_ignored(app, runs_tasks=runs_tasks)
 
 
-framework.register(join_transaction=_join_transaction, log_ignored=_log_ignored)
+framework.register(transactions=TRANSACTIONS, log_ignored=_log_ignored)
 
 
 class DjangoApp(App):

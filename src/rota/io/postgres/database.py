@@ -434,7 +434,10 @@ class Database:
 
     Attributes:
         proxied: Whether each statement runs in a transaction, for its timeouts. The latest connection decides.
+        is_callers: Whether the statements run in the caller's transaction, which may keep their locks for long.
     """
+
+    is_callers = False
 
     def __init__(self, target: Target, *, size: int = 4, start_wait: shortage.StartWait | None = None) -> None:
         self.target = target

@@ -4,7 +4,7 @@ Once Django is set up, a plain `rota.App()` follows its test database and its tr
 """
 
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, Final, NamedTuple, Protocol
 
 from rota.formats.hints import ROTA
@@ -34,19 +34,43 @@ class Redirect(Protocol):
         ...
 
 
+class Transactions(Protocol):
+    """A framework that keeps the open transactions of each thread."""
+
+    def may_be_open(self) -> bool:
+        """Returns False only if no thread has a transaction. Each call of an app runs this, so it must be fast."""
+        ...
+
+    def open(self, *, is_write: bool) -> list[Any]:
+        """Returns this thread's connections that are in a transaction. It refuses a write that cannot reach one."""
+        ...
+
+    def in_thread[T](self, function: Callable[[], T], *, is_write: bool) -> Awaitable[T]:
+        """Calls a function in the thread that has the transactions of the calling coroutine."""
+        ...
+
+    def around_loop(self) -> list[Any]:
+        """Returns the connections whose transactions surround the event loop of this thread."""
+        ...
+
+    def is_same_database(self, connection: Any, backend: Any) -> bool:
+        """Returns whether one of these connections leads to the database of a `DatabaseBackend`."""
+        ...
+
+
 class Framework(NamedTuple):
     """The defaults apply without a framework.
 
     Attributes:
         redirect: Sends apps to the test database while tests run.
-        join_transaction: Wraps the backend of an enqueue or a signal, and supplies the open transaction.
+        transactions: Supplies the open transaction, which a call without `conn` joins.
         describe_task: Returns a `ForeignTask` for one of the framework's own tasks, and None for anything else.
         migration_advice: Replaces the sentence that `migration_advice` returns.
         log_ignored: Replaces `rota.app.ignored.log_ignored`, with the places that the framework adds.
     """
 
     redirect: Redirect | None = None
-    join_transaction: Callable[[Any], Any] | None = None
+    transactions: Transactions | None = None
     describe_task: Callable[[object], Any] | None = None
     migration_advice: str | None = None
     log_ignored: Callable[..., None] | None = None

@@ -52,7 +52,7 @@ _PRIVILEGES: Final = {
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
         "SELECT ON": f"jobs deleted_dependents declared_kinds connected_runners session_callers {_SUMMARIES}",
         "SELECT, INSERT ON": "cancelled_parents",
-        "INSERT ON": "pending_successes",
+        "INSERT ON": "pending_successes pending_cancels pending_holds",
         _CALL: f"""apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since
             compensating_since kept_result {_MONITORING}""",
     },

@@ -15,3 +15,20 @@ ALTER TABLE :"schema".forever_keys
     ADD COLUMN has_owner boolean NOT NULL DEFAULT false, ADD COLUMN tenant text, ADD COLUMN shared_call uuid;
 ALTER TABLE :"schema".throttle_keys
     ADD COLUMN has_owner boolean NOT NULL DEFAULT false, ADD COLUMN tenant text, ADD COLUMN shared_call uuid;
+-- The cancellations of running jobs in an application's transaction. Each takes effect at the commit, because a locked
+-- job could not renew its lease. If the commit cannot lock the job, it leaves the row to a worker's poll.
+CREATE TABLE :"schema".pending_cancels (
+    id                 uuid    NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY,
+    job_id             uuid    NOT NULL,
+    reason             text    NOT NULL,
+    skips_compensation boolean NOT NULL,
+    with_children      boolean NOT NULL
+);
+
+-- The holds of limit keys in an application's transaction. Each takes effect at the commit, because it locks the admission.
+CREATE UNLOGGED TABLE :"schema".pending_holds (
+    id     uuid             NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY,
+    key    text             NOT NULL,
+    for_s  double precision NOT NULL,
+    job_id uuid
+);

@@ -1,5 +1,5 @@
 -- Indexes and fills the columns of the previous migration.
--- routines: f438cfe811
+-- routines: 1b0e5bb45a
 
 INSERT INTO :"schema".retention_periods (setting, kind, keep_s, origin, since, seen_at)
 SELECT p.setting, r.kind, p.keep_s, 'task', now(), now()

@@ -2,7 +2,7 @@
 
 import builtins
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from functools import cache, wraps
 from typing import Any, Concatenate, Final, Protocol, Unpack, cast
@@ -16,6 +16,7 @@ from rota.queue.admin.answers import JobChanges, ListedJob, changes_of, listed_j
 from rota.queue.admin.conditions import CheckedConditions, JobConditions, check_conditions, for_action
 from rota.queue.admin.io.job_source import PROGRAM, DatabaseJobSource, JobSource
 from rota.queue.admin.task_arguments import ForeignTask, check_named_task, obstacles
+from rota.queue.client.io import joining
 from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry, kind_of
 from rota.queue.history.retry_plan import StepChoice
@@ -65,6 +66,11 @@ class Jobs:
     def __init__(self, app: _App) -> None:
         self._app = app
 
+    @property
+    def _is_in_memory(self) -> bool:
+        return self._app._replacement is not None
+
+    @joining.reads
     async def list(
         self, *, limit: int = 50, after: UUID | str | None = None, conn: Any = None, **conditions: Unpack[JobConditions]
     ) -> builtins.list[ListedJob]:
@@ -84,12 +90,14 @@ class Jobs:
             found = await source.page(await _filter(checked, source), limit=limit, below=below)
         return [listed_job(job, result=self._app._registry.result_in_status(job), waits=waits) for job, waits in found]
 
+    @joining.reads
     async def count(self, *, conn: Any = None, **conditions: Unpack[JobConditions]) -> int:
         """Returns the number of matching jobs. It is neither capped nor estimated, so a large count takes time."""
         checked = self._checked(conditions)
         async with self._source(checked, conn) as source:
             return await source.count(await _filter(checked, source))
 
+    @joining.writes
     async def retry(
         self,
         *,
@@ -137,6 +145,7 @@ class Jobs:
             log.warning("job needs a choice to be retried", job_id=str(result.id), reason=" ".join(result.notes))
         return changes_of(results, named=checked.wanted.ids or ())
 
+    @joining.writes
     async def cancel(
         self,
         *,
@@ -151,8 +160,7 @@ class Jobs:
             reason: The reason, which is stored with each job.
             children: Also cancels the children of the matching jobs and their descendants, which need not match. A
                 matching parent may have ended, unless `state` excludes that.
-            conn: Your own connection. The jobs are cancelled only if its transaction commits, and are locked until
-                then.
+            conn: Your own connection. The jobs are cancelled only if its transaction commits.
             **conditions: At least one. The next run of a schedule in the code matches only if `task` or `ids` names it.
 
         Returns:
@@ -177,11 +185,10 @@ class Jobs:
     async def _source(self, conditions: CheckedConditions, conn: Any) -> AsyncIterator[JobSource]:
         if self._app._replacement is not None:
             yield cast(_MemoryBackend, self._app._replacement).job_source
-        elif (joined := self._app._joined(conn)) is not None:
-            async with joined.transaction():
-                yield DatabaseJobSource(joined)
-        else:
-            yield DatabaseJobSource(await self._app._at_home(conditions.wanted.tenant or None)._database())
+            return
+        database = self._app._joined(conn) or await self._app._at_home(conditions.wanted.tenant or None)._database()
+        async with database.transaction() if database.is_callers else nullcontext():
+            yield DatabaseJobSource(database)
 
 
 @cache

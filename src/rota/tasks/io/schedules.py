@@ -53,6 +53,7 @@ class _App(Protocol):
     def _hooks(self) -> Hooks: ...
     @property
     def _handlers(self) -> dict[str, Handler]: ...
+    def _joining(self, backend: Backend) -> Backend: ...
 
 
 class Schedules:
@@ -124,7 +125,7 @@ class Schedules:
             The run, or None if the schedule does not exist. If a run is already queued or running, it is that one, and
             `created` is false.
         """
-        rows = await self._app._backend.schedules(RunSchedule(*_identity(tenant, name)), conn=conn)
+        rows = await _backend(self._app).schedules(RunSchedule(*_identity(tenant, name)), conn=conn)
         return rows[0].run if rows else None
 
     async def delete(self, name: str, *, tenant: str | None = None, conn: Any = None) -> bool:
@@ -132,7 +133,7 @@ class Schedules:
         return bool(await self._apply(DeleteSchedule(*_identity(tenant, name)), conn))
 
     async def _apply(self, request: ScheduleRequest, conn: Any) -> builtins.list[Schedule]:
-        return [describe(row) for row in await self._app._backend.schedules(request, conn=conn)]
+        return [describe(row) for row in await _backend(self._app).schedules(request, conn=conn)]
 
     async def list(
         self,
@@ -195,7 +196,7 @@ class SyncSchedules:
 
     def run(self, name: str, *, tenant: str | None = None, conn: Any = None) -> Enqueued | None:
         """Enqueues an extra run now. See `Schedules.run`."""
-        rows = self._app._backend.schedules_sync(RunSchedule(*_identity(tenant, name)), conn=conn)
+        rows = _backend(self._app).schedules_sync(RunSchedule(*_identity(tenant, name)), conn=conn)
         return rows[0].run if rows else None
 
     def delete(self, name: str, *, tenant: str | None = None, conn: Any = None) -> bool:
@@ -203,7 +204,7 @@ class SyncSchedules:
         return bool(self._apply(DeleteSchedule(*_identity(tenant, name)), conn))
 
     def _apply(self, request: ScheduleRequest, conn: Any) -> builtins.list[Schedule]:
-        return [describe(row) for row in self._app._backend.schedules_sync(request, conn=conn)]
+        return [describe(row) for row in _backend(self._app).schedules_sync(request, conn=conn)]
 
     def list(
         self,
@@ -241,6 +242,10 @@ def _template(app: _App, target: object, payload: Any, tenant: str | None, optio
                 f"Pass tenant={changed.tenant!r} to this and the other calls of app.schedules."
             )
         yield changed
+
+
+def _backend(app: _App) -> Backend:
+    return app._joining(app._backend)
 
 
 def _tenant_of(given: str | None) -> str | None:

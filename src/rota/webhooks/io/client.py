@@ -12,6 +12,7 @@ from rota.errors import WebhookError, WebhookNotFound
 from rota.formats.durations import Duration, to_seconds
 from rota.io.postgres.database import Connection, Database, statement
 from rota.io.postgres.statements import Statements
+from rota.queue.client.io import joining
 from rota.queue.client.io.backend import Backend
 from rota.queue.monitor.overview import EVERYTHING, Viewer
 from rota.queue.new_job import NO_TENANT
@@ -80,13 +81,19 @@ class Webhooks:
         *,
         of_tenant: Callable[[str | None], Webhooks] | None = None,
         replays: Callable[[], Replays | None] = lambda: None,
+        is_in_memory: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._in_memory = is_in_memory
         self._replays = replays
         self._database = database
         self._settings = settings
         self._of_tenant = of_tenant or (lambda _: self)
         self._recorder = self
         self._recorded: list[Event] | None = None
+
+    @property
+    def _is_in_memory(self) -> bool:
+        return self._recorder._in_memory()
 
     def _on(self, database: Callable[[], Awaitable[Database]], replays: Callable[[], Replays | None]) -> Webhooks:
         """Returns a client for one of several databases. `_record_events` applies to both."""
@@ -121,11 +128,12 @@ class Webhooks:
         event = _event(type, data, tenant)
         home = self._of_tenant(tenant or None) if conn is None else self
         if (replays := home._replays()) is None:
-            return _emitted(await home._emit(event, conn))
-        request = Emit(*event, partial(home._emit, event))
+            return _emitted(await home._emit(event, conn=conn))
+        request = Emit(*event, lambda given: home._emit(event, conn=given), partial(home._emit_on_sync, event))
         return _emitted(await replays.submit(request, request, conn=conn))
 
-    async def _emit(self, event: EventArguments, conn: Any) -> Reply:
+    @joining.writes
+    async def _emit(self, event: EventArguments, *, conn: Any) -> Reply:
         if (recorded := self._recorder._recorded) is not None:
             return _record(recorded, *event)
         if conn is None:
@@ -133,6 +141,11 @@ class Webhooks:
         schema = self._settings().schema
         return _reply(await adapters.fetch_on(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
 
+    def _emit_on_sync(self, event: EventArguments, conn: Any) -> Reply:
+        schema = self._settings().schema
+        return _reply(adapters.fetch_on_sync(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
+
+    @joining.writes
     async def send_test(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> UUID:
         """Sends a `rota.webhook.test` event to one target, even if it is off, and returns the delivery's ID.
 
@@ -147,6 +160,7 @@ class Webhooks:
 
     # Targets
 
+    @joining.writes
     async def add(
         self,
         url: str,
@@ -187,7 +201,7 @@ class Webhooks:
         own = checked_headers({} if headers is None else headers)
         rate_per_second = arguments.rate_per_second(rate_per_second)
         async with (await home._database()).transaction() as conn:
-            ((added,),) = await home._fetch("add_target.sql", *values, conn=conn)
+            added = (await home._fetch("add_target.sql", *values, conn=conn))[0]["id"]
             if own:
                 await home._fetch("set_headers.sql", added, [*own], [*own.values()], conn=conn)
             if rate_per_second:
@@ -197,10 +211,12 @@ class Webhooks:
             row = await home._one("get_target.sql", added, EVERYTHING, conn=conn)
         return NewTarget(**_target_fields(row), secret=secret)
 
+    @joining.reads
     async def get(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> Target:
         """Returns one target."""
         return _target(await self._one("get_target.sql", target, viewer))
 
+    @joining.reads
     async def targets(
         self, *, tenant: str | None = None, cursor: str | None = None, limit: int = 100, viewer: Viewer = EVERYTHING
     ) -> Page[Target]:
@@ -217,6 +233,7 @@ class Webhooks:
         rows = await self._of_tenant(tenant or None)._fetch("list_targets.sql", tenant, after, limit + 1)
         return _page([_target(row) for row in rows], limit, lambda last: str(last.id))
 
+    @joining.writes
     async def update(
         self,
         target: TargetId,
@@ -256,10 +273,12 @@ class Webhooks:
                 await self._fetch("reset_standing.sql", old["id"], conn=conn)
             return _target(await self._one("update_target.sql", target, viewer, *changes, conn=conn))
 
+    @joining.writes
     async def remove(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> None:
         """Removes a target, with its deliveries and their log."""
         await self._one("remove_target.sql", target, viewer)
 
+    @joining.writes
     async def enable(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> Target:
         """Turns a target on, and ends its backoff. The deliveries that were held wait for `replay_all`."""
         async with (await self._database()).transaction() as conn:
@@ -267,16 +286,19 @@ class Webhooks:
             await self._fetch("reset_standing.sql", locked["id"], conn=conn)
             return _target(await self._one("enable_target.sql", target, viewer, conn=conn))
 
+    @joining.writes
     async def disable(
         self, target: TargetId, *, reason: str = "Turned off by hand", viewer: Viewer = EVERYTHING
     ) -> Target:
         """Turns a target off. Its deliveries are held from then on."""
         return _target(await self._one("disable_target.sql", target, viewer, arguments.text("reason", reason)))
 
+    @joining.reads
     async def secret(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> str:
         """Returns a target's current secret."""
         return signing.secret_of((await self._one("current_secret.sql", target, viewer))["key"])
 
+    @joining.writes
     async def rotate_secret(
         self, target: TargetId, *, secret: str | None = None, overlap_s: Duration = 86_400, viewer: Viewer = EVERYTHING
     ) -> str:
@@ -296,12 +318,14 @@ class Webhooks:
 
     # Deliveries
 
+    @joining.reads
     async def counts(self, target: TargetId, *, viewer: Viewer = EVERYTHING) -> dict[str, int]:
         """Returns the numbers of a target's `pending`, `failed` and `held` deliveries, each counted up to 10,000."""
         found = await self.get(target, viewer=viewer)
         rows = await self._fetch("count_deliveries.sql", found.id, UNDELIVERED, COUNT_MAX)
         return {row["state"]: row["count"] for row in rows}
 
+    @joining.reads
     async def deliveries(
         self,
         target: TargetId | None = None,
@@ -353,6 +377,7 @@ class Webhooks:
         rows = await self._fetch("get_deliveries.sql", [row["id"] for row in ids], viewer.tenant)
         return Page([_delivery(row) for row in rows], ids.next)
 
+    @joining.reads
     async def delivery(self, delivery: DeliveryId, *, viewer: Viewer = EVERYTHING) -> Delivery:
         """Returns one delivery."""
         delivery_id = arguments.uuid("delivery", delivery)
@@ -360,6 +385,7 @@ class Webhooks:
             return _delivery(row)
         raise _no_delivery(delivery_id)
 
+    @joining.reads
     async def body(self, delivery: DeliveryId, *, viewer: Viewer = EVERYTHING) -> str:
         """Returns the JSON text that a delivery sends."""
         found = await self.delivery(delivery, viewer=viewer)
@@ -367,6 +393,7 @@ class Webhooks:
             return str(row["body"])
         raise _no_delivery(found.id)
 
+    @joining.reads
     async def tries(
         self,
         target: TargetId | None = None,
@@ -386,6 +413,7 @@ class Webhooks:
         tries = [DeliveryTry(**row) for row in rows]
         return _page(tries, limit, lambda last: arguments.try_cursor(last.started_at, last.delivery_id))
 
+    @joining.writes
     async def replay(self, delivery: DeliveryId, *, viewer: Viewer = EVERYTHING) -> Delivery:
         """Sends a delivery again, with a new set of tries. A pending one becomes due now. The target must be on."""
         found = await self.delivery(delivery, viewer=viewer)
@@ -394,6 +422,7 @@ class Webhooks:
         await self._fetch("probe_now.sql", found.target_id)
         return await self.delivery(found.id, viewer=viewer)
 
+    @joining.writes
     async def replay_all(
         self,
         target: TargetId,
@@ -406,7 +435,7 @@ class Webhooks:
     ) -> int:
         """Replays many of a target's deliveries, and returns their number. The target must be on.
 
-        Each thousand is committed separately. If the call is interrupted, repeat it.
+        Outside a transaction, each thousand is committed separately. If the call is interrupted, repeat it.
 
         Args:
             target: The target.
@@ -458,7 +487,7 @@ def _blocking[**P, T](
 ) -> Callable[Concatenate[SyncWebhooks, P], T]:
     @wraps(method, assigned=("__name__", "__doc__"))
     def call(sync: SyncWebhooks, /, *args: P.args, **options: P.kwargs) -> T:
-        return sync._backend().wait_for(lambda: method(sync._webhooks, *args, **options))
+        return joining.block_on(sync._backend().wait_for, method, sync._webhooks, *args, **options)
 
     return call
 
@@ -495,16 +524,15 @@ class SyncWebhooks:
         home = self._webhooks._of_tenant(tenant or None) if conn is None else self._webhooks
         if (replays := home._replays()) is None:
             return _emitted(self._emit(home, event, conn))
-        request = Emit(*event, partial(home._emit, event), partial(self._emit, home, event))
+        request = Emit(*event, lambda given: home._emit(event, conn=given), partial(self._emit, home, event))
         return _emitted(replays.submit_sync(request, request, conn=conn))
 
     def _emit(self, home: Webhooks, event: EventArguments, conn: Any) -> Reply:
         if (recorded := home._recorder._recorded) is not None:
             return _record(recorded, *event)
         if conn is None:
-            return self._backend().wait_for(lambda: home._emit(event, None))
-        schema = home._settings().schema
-        return _reply(adapters.fetch_on_sync(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
+            return joining.block_on(self._backend().wait_for, Webhooks._emit, home, event, conn=None)
+        return home._emit_on_sync(event, conn)
 
 
 def _event(type: str, data: Any, tenant: str | None) -> EventArguments:

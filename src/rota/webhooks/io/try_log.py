@@ -22,6 +22,8 @@ from rota.webhooks.standing import Rules, Standing, Tried, after_try
 
 GATHER_S: Final = 0.05
 """The shortest interval between two statements. It makes batches under load, and delays nothing when idle."""
+TARGET_WAIT_MS: Final = 500
+"""Another worker locks a target for milliseconds. A longer lock belongs to a transaction that changes it."""
 CLOSE_S: Final = 2.0
 """How long a stopping worker waits for the last rows to be written."""
 
@@ -84,21 +86,26 @@ class TryLog:
             (delivery_id, job_id, started_at, state, duration_s, response.status, response.error, response.text, target)
             for delivery_id, job_id, target, started_at, state, duration_s, response in entries
         ]
-        backoff = Backoff(self._random)
+        backoff, has_failed = Backoff(self._random), False
         while True:
             try:
-                if targets := await self._sql.fetch("record_tries.sql", *zip(*rows, strict=True)):
+                targets = await self._sql.fetch("record_tries.sql", *zip(*rows, strict=True))
+                if targets and has_failed:
+                    # An application's transaction may keep a target locked, and all deliveries wait for this loop.
+                    targets = await self._sql.fetch("unlocked_targets.sql", [target for (target,) in targets])
+                if targets:
                     await self._update_standings(sorted(target for (target,) in targets), entries)
                 return
             except DatabaseAway, OSError:
                 # The worker's loops log the outage.
+                has_failed = True
                 await asyncio.sleep(backoff.next_s())
 
     async def _update_standings(self, targets: list[UUID], entries: list[Entry]) -> None:
         failed = [(one.delivery_id, one.job_id, one.started_at) for one in entries if one.response.error is not None]
         first_rows = await self._sql.fetch("first_failures.sql", *zip(*failed, strict=True)) if failed else []
         first_failed_at = {row[0]: row[1] for row in first_rows}
-        async with self._sql.database.transaction() as conn:
+        async with self._sql.database.transaction(lock_timeout_ms=TARGET_WAIT_MS) as conn:
             standings, times = {}, {}
             for row in await self._sql.fetch("lock_standings.sql", targets, conn=conn):
                 values = dict(row)

@@ -100,8 +100,8 @@ class EnqueueOptions(JobOptions, total=False):
 
     conn: Any
     """Your own connection (asyncpg, psycopg or SQLAlchemy). The job is added in its transaction, and exists only if
-    that commits. Without `conn`, the job is committed when the call returns, unless the Django setting
-    `ROTA_ATOMIC_ENQUEUE` applies."""
+    that commits. Without `conn`, the job joins Django's open transaction, or else is committed when the call
+    returns."""
     database: str | None
     """The name of one of several databases, as for `App.on`."""
 

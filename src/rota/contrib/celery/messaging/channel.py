@@ -9,6 +9,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final, Literal
 
+from celery import current_task
 from kombu.common import Broadcast
 from kombu.transport import virtual
 from kombu.transport.virtual.base import queue_declare_ok_t
@@ -106,7 +107,8 @@ class Channel(virtual.Channel):
         for queue in queues:
             job = job_of(message, queue, priority_order=broker.options.priority_order)
             if not TAKES.get()(message, job):
-                broker.enqueue(job, conn=broker.transaction(), repeated="delivery_tag" in first, buffer=buffer)
+                conn = None if _replaces_running_task(message) else broker.transaction()
+                broker.enqueue(job, conn=conn, repeated="delivery_tag" in first, buffer=buffer)
 
     def _send_on_bus(self, message: Envelope, exchange: str, routing_key: str) -> None:
         if "ticket" in message["headers"]:
@@ -306,3 +308,10 @@ def _result_s() -> float | None:
     given = [app.conf.result_expires for app in active_apps()] or [timedelta(days=1)]
     seconds = [one.total_seconds() if isinstance(one, timedelta) else float(one or 0) for one in given]
     return max(seconds) if all(seconds) else None
+
+
+def _replaces_running_task(message: Envelope) -> bool:
+    """`Task.replace` ends with an exception, which rolls back the task's transaction."""
+    if not (nesting := message["headers"].get("replaced_task_nesting")) or not current_task:
+        return False
+    return bool(nesting > current_task.request.get("replaced_task_nesting", 0))

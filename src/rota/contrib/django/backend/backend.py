@@ -29,11 +29,11 @@ from rota.io import waiting
 from rota.io.postgres import framework
 from rota.model.ids import JobId
 from rota.queue.arguments.option_names import check_names
+from rota.queue.client.io import joining
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
 from rota.queue.payloads.codec import BY_PRIMARY_KEY
 from rota.reflection.introspection import signature_of
-lazy from rota.contrib.django.atomic import check_joins
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
 _JOB_OPTIONS: Final = ("after", "parent")
@@ -203,15 +203,17 @@ def _job_ids(jobs: Any) -> Any:
 def _connection(app: App) -> Any:
     """Returns Django's connection to the database of the running job or this process, or else to ROTA_DATABASE.
 
-    It is None for a named database that Django does not know, which the app then reaches by itself, and in tests
-    without PostgreSQL.
+    It is None for a named database that Django does not know, which the app then reaches by itself, in tests
+    without PostgreSQL, and for a call that stays outside the transaction.
     """
-    if DATABASES.lacks_postgres():
+    if DATABASES.lacks_postgres() or joining.is_outside():
         return None
     name = app._router.default()
     connection = conf.connection(name) if name is None or name in conf.aliases() else None
-    if conf.atomic_enqueue() and app._replacement is None:
-        check_joins(connection)
+    if connection is not None and not app._is_in_memory and (transactions := joining.transactions()):
+        opened = transactions.open(is_write=True)
+        if opened and connection not in opened:
+            raise joining.cannot_join(opened[0])
     return connection
 
 

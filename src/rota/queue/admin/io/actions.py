@@ -217,7 +217,10 @@ class JobActions:
         for wait_s in LOCK_WAITS_S:
             await self._database.pause(wait_s)
             contended = []
-            for row in await self._sql.fetch("lock_jobs.sql", ids, tenant, conn=conn):
+            spared = []
+            if self._database.is_callers:
+                spared = [row["id"] for row in await self._queue_sql.fetch("lock_queued.sql", ids, False, conn=conn)]
+            for row in await self._sql.fetch("lock_jobs.sql", ids, tenant, spared, conn=conn):
                 (contended if row["owned"] and row["state"] is None else settled).append(row)
             ids = [row["id"] for row in contended]
             if not ids:
@@ -266,6 +269,8 @@ class JobActions:
                 return {row["id"]: ActionOutcome.DELETED for row in rows}
 
     async def _cancel(self, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool) -> list[Any]:
+        if self._database.is_callers:
+            return await self._queue_sql.fetch("cancel_at_commit.sql", ids, cut_text(reason), force, False, conn=conn)
         return await self._queue_sql.fetch("cancel.sql", ids, cut_text(reason), None, force, conn=conn)
 
 

@@ -215,6 +215,8 @@ def _keep_zones(cursor: Any) -> None:
 
 def _execute(cursor: Any, text: str, args: Sequence[Any]) -> list[Any]:
     cursor.execute(named(text), by_name(args))
+    if cursor.description is None:
+        return []
     columns = [column[0] for column in cursor.description]
     return [dict(zip(columns, row, strict=True)) for row in cursor.fetchall()]
 

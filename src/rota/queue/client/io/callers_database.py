@@ -17,7 +17,20 @@ from rota.queue.client.io import adapters
 from rota.queue.client.io.backend import DatabaseBackend
 from rota.queue.client.io.transactions import atomic, atomic_sync, unwrapped
 
-_ID_COLUMNS: Final = frozenset({"awaited_id", "batch_id", "holder", "job_id", "open_id", "parent_id", "then_id"})
+_ID_COLUMNS: Final = frozenset(
+    {
+        "awaited_id",
+        "batch_id",
+        "delivery_id",
+        "event_id",
+        "holder",
+        "job_id",
+        "open_id",
+        "parent_id",
+        "target_id",
+        "then_id",
+    }
+)
 """The columns of the type uuid, besides `id`. psycopg2 returns them as text."""
 # Not `jit` itself: when asyncpg looks up a type, it stores the current value of that for the whole session.
 _READ_PLANNER: Final = "SELECT current_setting('jit_above_cost') AS jit, current_setting('enable_seqscan') AS seqscan"
@@ -40,6 +53,8 @@ class CallersDatabase(Database):
         EnqueueError: The connection does not fit `blocking`.
     """
 
+    is_callers = True
+
     def __init__(self, conn: Any, *, schema: str, blocking: bool) -> None:
         if blocking and adapters.is_async(conn):
             raise EnqueueError("This connection is asynchronous. Await the method of `app`, not that of `app.sync`.")
@@ -57,7 +72,7 @@ class CallersDatabase(Database):
             rows = adapters.fetch_on_sync(self._conn, text, values, schema=self.target.schema, with_zones=True)
         else:
             rows = await adapters.fetch_on(self._conn, text, values, schema=self.target.schema)
-        return [{name: _column(name, value) for name, value in row.items()} for row in rows]
+        return [_Row({name: _column(name, value) for name, value in row.items()}) for row in rows]
 
     @asynccontextmanager
     async def transaction(self, *, lock_timeout_ms: int = LOCK_TIMEOUT_MS) -> AsyncIterator[Connection]:
@@ -112,6 +127,15 @@ class CallersDatabase(Database):
         return DatabaseBackend(database, target=lambda: self.target, schema=lambda: self.target.schema)
 
 
+class _Row(dict[Any, Any]):
+    """Like a record of asyncpg, it also takes a position or a slice."""
+
+    def __missing__(self, key: str | int | slice) -> Any:
+        if isinstance(key, str):
+            raise KeyError(key)
+        return list(self.values())[key]
+
+
 def _parameter(value: Any) -> Any:
     """Converts a value to types that every driver can send."""
     if isinstance(value, list | tuple):
@@ -122,6 +146,8 @@ def _parameter(value: Any) -> Any:
 def _column(name: str, value: Any) -> Any:
     if isinstance(value, datetime):
         return value.astimezone(UTC)
+    if isinstance(value, memoryview):
+        return bytes(value)
     if name in _ID_COLUMNS and value is not None:
         return UUID(str(value))
     if name == "ids":

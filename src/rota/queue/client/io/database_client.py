@@ -7,11 +7,13 @@ from rota.io.posix_only import require_posix
 from rota.io.postgres import framework
 from rota.io.postgres.database import Database, Target
 from rota.io.postgres.shortage import StartWait
+from rota.queue.client.io import joining
 from rota.queue.client.io.backend import DatabaseBackend
 from rota.queue.client.io.results import Decode
 from rota.settings import Settings, path_of
 from rota.settings.databases import EMBEDDED
 lazy from rota.io.postgres.embedded.server import EmbeddedPostgres
+lazy from rota.queue.client.io.callers_database import CallersDatabase
 
 
 class DatabaseClient:
@@ -51,7 +53,12 @@ class DatabaseClient:
         return Target(dsn, schema=settings.schema, pooler=settings.pooler, listen_dsn=listen_dsn, name=name)
 
     async def pool(self) -> Database:
-        """Returns the pool of the running event loop, and opens it on first use."""
+        """Returns the pool of the running event loop, and opens it on first use.
+
+        A call that joins a framework's transaction gets that instead.
+        """
+        if joining.is_joining():
+            return CallersDatabase(joining.connection_to(self.backend), schema=self._settings().schema, blocking=True)
         if framework.before_use() and self._pools.get().target != self.target():
             # The pool was opened before the test database took over.
             await self._pools.stop()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -13,6 +14,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres import served
 from rota.io.postgres.shortage import StartWait
 from rota.model.ids import BatchId, JobId
+from rota.queue.client.io import joining
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
 from rota.queue.client.io.results import Decode
@@ -180,6 +182,12 @@ class Router:
         backends = self.backends()
         if len(backends) == 1:
             return backends[0]
+        if joining.is_joining():
+            for backend in backends:
+                with suppress(joining.NotJoined):
+                    if await is_there(await backend.asked()):
+                        return backend
+            return await joining.apart(lambda: self._find(is_there))
 
         async def query(backend: DatabaseBackend) -> DatabaseBackend | RotaError | None:
             try:
@@ -365,7 +373,11 @@ class Router:
         names = list(self._settings().databases)
         if conn is not None or not names:
             return await self.unnamed.backend.find(key, conn=conn)
-        jobs = await asyncio.gather(*(self.client(name).backend.find(key, conn=None) for name in names))
+        searches = [partial(self.client(name).backend.find, key, conn=None) for name in names]
+        if joining.is_joining():
+            jobs = [await _joined_or_apart(search) for search in searches]
+        else:
+            jobs = await asyncio.gather(*(search() for search in searches))
         found = {name: job for name, job in zip(names, jobs, strict=True) if job is not None}
         if len(set(found.values())) > 1:
             raise SettingsError(
@@ -379,3 +391,10 @@ class Router:
         if conn is None:
             return self.wait_for(lambda: self.find(key, conn=None))
         return self.unnamed.backend.find_sync(key, conn=conn)
+
+
+async def _joined_or_apart[T](work: joining.Work[T]) -> T:
+    try:
+        return await work()
+    except joining.NotJoined:
+        return await joining.apart(work)

@@ -424,7 +424,10 @@ class Completions(Enqueueing, Fleet):
         self, key: str, *, for_s: float, by_job: JobId | None = None, now: datetime | None = None
     ) -> None:
         """Lets no job of a limit key start for so many seconds. It never shortens a hold, but 0 ends it."""
-        await self._sql.fetch("hold_key.sql", key, for_s, by_job, now)
+        if self.database.is_callers:
+            await self._sql.fetch("hold_key_at_commit.sql", key, for_s, by_job)
+        else:
+            await self._sql.fetch("hold_key.sql", key, for_s, by_job, now)
 
     async def _expire(self, *, now: datetime | None) -> dict[JobId, str]:
         """Ends jobs that have not started by their deadline, and returns the kind of each."""
@@ -474,7 +477,7 @@ class Completions(Enqueueing, Fleet):
             for chunk in chunks:
                 await self._sql.fetch("cancel_parents.sql", chunk, reason)
             if still_open:
-                states |= await self._cancel(still_open, reason=reason, force=force, now=now)
+                states |= await self._cancel(still_open, reason=reason, force=force, now=now, children=True)
             for chunk in chunks:
                 await self._sql.fetch("lock_ended_parents.sql", chunk)
             recorded |= parents
@@ -484,9 +487,12 @@ class Completions(Enqueueing, Fleet):
         return states
 
     async def _cancel(
-        self, ids: Iterable[JobId], *, reason: str, force: bool, now: datetime | None
+        self, ids: Iterable[JobId], *, reason: str, force: bool, now: datetime | None, children: bool = False
     ) -> dict[JobId, State]:
-        rows = await self._change_rows("cancel.sql", sorted(ids), reason, now, force)
+        if self.database.is_callers:
+            rows = await self._sql.fetch("cancel_at_commit.sql", sorted(ids), reason, force, children)
+        else:
+            rows = await self._change_rows("cancel.sql", sorted(ids), reason, now, force)
         return await self._states_after_closing([(row["id"], row["state"], row["batch_id"]) for row in rows], now=now)
 
     async def move(
@@ -504,8 +510,11 @@ class Completions(Enqueueing, Fleet):
         Returns:
             For each open job, `QUEUED` if it was changed, or `LEASED` if it is running and was left unchanged.
         """
-        rows = await self._change_rows("move.sql", sorted(ids), priority, run_after, delay_s, queue, now)
-        return {row["id"]: STATES[row["state"]] for row in rows}
+        given, running = set(ids), set[JobId]()
+        if self.database.is_callers:
+            running = {row["id"] for row in await self._sql.fetch("lock_queued.sql", sorted(given), True)}
+        rows = await self._change_rows("move.sql", sorted(given - running), priority, run_after, delay_s, queue, now)
+        return {row["id"]: STATES[row["state"]] for row in rows} | dict.fromkeys(running, State.LEASED)
 
     async def _change_rows(self, name: str, ids: Sequence[JobId], *args: Any) -> list[Any]:
         """Runs a statement that locks the rows of `ids`, without waiting for one row while it holds another.

@@ -2,18 +2,23 @@
 -- replays race, each adds a job, and the worker cancels the one that the delivery does not name.
 -- Parameters: $1 ids uuid[].
 -- Rows: one: the number of deliveries.
--- Locks: the deliveries, in id order; their queued jobs, FOR UPDATE SKIP LOCKED.
+-- Locks: the deliveries without an open job, in id order; their queued jobs, FOR UPDATE SKIP LOCKED.
 -- Index: the primary keys.
-WITH given AS MATERIALIZED (
+WITH under_way AS MATERIALIZED (
+    -- These stay unlocked, because the caller's transaction may last long, and their tries must be logged.
+    SELECT d.id, d.job_id FROM :"schema".webhook_event_deliveries AS d
+    WHERE d.id = ANY ($1::uuid[]) AND d.state = 'pending'
+      AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = d.job_id) IS NOT NULL
+), given AS MATERIALIZED (
     SELECT d.id, d.target_id, d.job_id, e.type, e.tenant,
            d.state = 'pending' AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = d.job_id) IS NOT NULL AS open
     FROM :"schema".webhook_event_deliveries AS d JOIN :"schema".webhook_emitted_events AS e ON e.id BETWEEN d.event_id AND d.event_id
-    WHERE d.id = ANY ($1::uuid[])
+    WHERE d.id = ANY (ARRAY(SELECT unnest($1) EXCEPT SELECT under_way.id FROM under_way))
     ORDER BY d.id FOR NO KEY UPDATE OF d
 ), sooner AS (
     UPDATE :"schema".open_jobs AS j SET run_after = now()
     WHERE j.id = ANY (ARRAY(SELECT o.id FROM :"schema".open_jobs AS o
-                            WHERE o.id = ANY (ARRAY(SELECT given.job_id FROM given WHERE given.open))
+                            WHERE o.id = ANY (ARRAY(SELECT under_way.job_id FROM under_way))
                               AND :unindexed(o.state) = 'queued' AND o.run_after > now()
                             FOR UPDATE SKIP LOCKED))
 ), job AS MATERIALIZED (
@@ -25,4 +30,4 @@ WITH given AS MATERIALIZED (
     UPDATE :"schema".webhook_event_deliveries AS d SET state = 'pending', job_id = job.id, changed_at = now()
     FROM job WHERE d.id BETWEEN job.delivery_id AND job.delivery_id
 )
-SELECT count(*), :"schema".wake('{rota.webhook}') FROM given
+SELECT count(*) + (SELECT count(*) FROM under_way) AS count, :"schema".wake('{rota.webhook}') FROM given

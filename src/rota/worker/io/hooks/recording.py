@@ -2,11 +2,13 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from rota.io.loop_local import in_event_loop
 from rota.model.ids import JobId
 from rota.queue.client.io.backend import Backend
+from rota.queue.client.io.joining_backend import JoiningBackend
 from rota.queue.client.io.recorded_calls import perform, perform_sync
 from rota.queue.client.io.transactions import is_in_transaction, unwrapped
 from rota.queue.job import Dedupe, FoundJob
@@ -29,7 +31,7 @@ class RecordingBackend:
         everywhere: Finds a job in any of the app's databases.
     """
 
-    backend: Backend
+    backend: Backend | JoiningBackend
     plain: Backend
     everywhere: Backend
 
@@ -39,8 +41,11 @@ class RecordingBackend:
         if context is None:
             return await perform(self.backend, sent, conn=conn)
         if run is None:
-            remember = self._early_call(context, asked, sent, conn)
-            return remember(await perform(self.backend, sent, conn=conn))
+            remember = self._early_call(context, asked, sent)
+            used = conn
+            if conn is None and isinstance(self.backend, JoiningBackend):
+                used = await self.backend.connection_for(sent)
+            return remember(used, await perform(self.backend, sent, conn=conn))
         if run.branches.is_suspended:
             return postponed(sent)
         position = context._queue_calls().next_position(run.preceding_step())
@@ -55,8 +60,11 @@ class RecordingBackend:
         if context is None:
             return perform_sync(self.backend, sent, conn=conn)
         if run is None:
-            remember = self._early_call(context, asked, sent, conn)
-            return remember(perform_sync(self.backend, sent, conn=conn))
+            remember = self._early_call(context, asked, sent)
+            used = conn
+            if conn is None and isinstance(self.backend, JoiningBackend):
+                used = self.backend.connection_for_sync(sent)
+            return remember(used, perform_sync(self.backend, sent, conn=conn))
         if run.branches.is_suspended:
             return postponed(sent)
         position = context._queue_calls().next_position(run.preceding_step())
@@ -72,17 +80,22 @@ class RecordingBackend:
         # The worker would need the event loop that this call blocks.
         return self.everywhere.wait_for(lambda: _awaited(self.everywhere.steps(run.services.job.id)))
 
-    def _early_call(self, context: Context, asked: Request, sent: Request, conn: Any) -> Callable[[Reply], Reply]:
-        """Begins a call before the first step, and returns the function that takes and returns its reply."""
+    def _early_call(self, context: Context, asked: Request, sent: Request) -> Callable[[Any, Reply], Reply]:
+        """Begins a call before the first step. Returns a function of its connection and reply, which returns that."""
         calls = context._queue_calls()
         position = calls.next_position("")
 
-        def remember(reply: Reply) -> Reply:
-            is_uncommitted = conn is not None and is_in_transaction(unwrapped(conn)[1])
-            may_join = conn is None and self.backend is not self.plain
-            kept = for_later_record(sent, reply, is_uncommitted=is_uncommitted, may_join=may_join)
+        def keep(reply: Reply) -> None:
+            calls.remember(EarlyCall(self.plain, asked, sent, position, reply))
+
+        def remember(used: Any, reply: Reply) -> Reply:
+            library, conn = unwrapped(used)
+            in_django_block = library == "django" and conn.in_atomic_block
+            kept = for_later_record(sent, reply, is_uncommitted=in_django_block or is_in_transaction(conn))
             if kept is not None:
-                calls.remember(EarlyCall(self.plain, asked, sent, position, kept))
+                keep(kept)
+            elif in_django_block:
+                conn.on_commit(partial(keep, reply))
             return reply
 
         return remember

@@ -1,4 +1,4 @@
-"""ROTA_ATOMIC_ENQUEUE. The alias `other` is a second database, without Rota's tables."""
+"""Calls join Django's transaction. The alias `other` is a second database, without Rota's tables."""
 
 import asyncio
 import itertools
@@ -9,9 +9,11 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 from asgiref.sync import async_to_sync
-from celery import Celery
+from celery import Celery, group
+from celery.exceptions import Ignore
+from django.apps import apps
 from django.core.exceptions import SynchronousOnlyOperation
-from django.db import connection, connections, transaction
+from django.db import connection, transaction
 from django.test import override_settings
 from store.jobs import app
 from store.models import Signal
@@ -26,6 +28,10 @@ from rota.testing import drain, in_memory
 
 @app.task
 def note(value=None): ...
+
+
+async def first_item(job):
+    return await anext(app.stream(job))
 
 
 def parent():
@@ -103,26 +109,95 @@ class Atomic(unittest.TestCase):
                 asyncio.run(drain(own))
                 assert own.sync.result(job, timeout_s=30) == [1, "tea", "milk"]
 
-    def test_an_unknown_job_is_not_found_in_any_transaction(self):
-        for (signal, _, _), to, alias, has_failed in itertools.product(
-            SENDERS.values(), (uuid.uuid4(), rota.open_key("unknown")), ("default", "other"), (False, True)
-        ):
-            with transaction.atomic(using=alias):
-                connections[alias].cursor().execute("SET TRANSACTION READ ONLY")
-                transaction.set_rollback(has_failed, using=alias)
+    def test_an_unknown_job_is_not_found_and_the_transaction_stays_usable(self):
+        for (signal, _, _), to in itertools.product(SENDERS.values(), (uuid.uuid4(), rota.open_key("unknown"))):
+            with self.adds(1), transaction.atomic():
                 with pytest.raises(rota.JobNotFound):
                     signal(to, "go")
+                note.enqueue()
 
-    def test_a_job_survives_without_the_setting_or_on_its_own_connection(self):
-        with self.adds(1), override_settings(ROTA_ATOMIC_ENQUEUE=False), rolled_back():
+    def test_the_setting_cannot_be_turned_off(self):
+        with override_settings(ROTA_ATOMIC_ENQUEUE=True), self.adds(0), rolled_back():
             note.enqueue()
+        with override_settings(ROTA_ATOMIC_ENQUEUE=False), pytest.raises(rota.SettingsError, match="outside_trans"):
+            apps.get_app_config("rota").ready()
+
+    def test_a_job_survives_outside_the_transaction_or_on_its_own_connection(self):
+        for enqueue, alias in itertools.product(WAYS.values(), ("default", "other")):
+            with self.adds(1), transaction.atomic(using=alias), rota.outside_transaction():
+                enqueue()
+                transaction.set_rollback(True, using=alias)
         with self.adds(1), psycopg.connect(project_dsn()) as own, rolled_back():
             note.using(conn=own).enqueue()
 
-    def test_celerys_messages_follow_their_own_option(self):
-        celery = Celery(broker_transport="rota.contrib.celery:Transport")
+    def test_celerys_messages_join_unless_their_option_is_off(self):
+        celery = Celery(broker="rota://", backend="rota://", set_as_current=False)
+        with self.adds(0), rolled_back():
+            result = celery.send_task("any")
+            with pytest.raises(rota.RotaError, match="Cannot wait"):
+                result.get(timeout=30)
+        with self.adds(1), rolled_back(), rota.outside_transaction():
+            celery.send_task("any")
+        with self.adds(1), transaction.atomic(using="other"):
+            celery.send_task("any")
+        celery = Celery(broker="rota://", broker_transport_options={"transactional": False}, set_as_current=False)
         with self.adds(1), rolled_back():
             celery.send_task("any")
+
+    def test_the_replacement_of_a_celery_task_survives_the_rollback_that_it_causes(self):
+        celery = Celery(broker="rota://", backend="rota://", set_as_current=False)
+
+        @celery.task(bind=True, shared=False)
+        def split(task):
+            task.request.update({"id": str(uuid.uuid4()), "called_directly": False})
+            with transaction.atomic():
+                task.replace(group(split.s(), split.s()))
+
+        with self.adds(2), pytest.raises(Ignore):
+            split()
+
+    def test_a_wait_that_needs_the_commit_raises(self):
+        waits = (
+            lambda job: app.sync.result(job, timeout_s=30),
+            lambda job: async_to_sync(app.result)(job, timeout_s=30),
+            lambda job: next(app.sync.stream(job)),
+            async_to_sync(first_item),
+        )
+        old = note.using(delay_s=3600).enqueue()
+        changes = (
+            note.enqueue,
+            lambda: app.sync.signal(old, "go") and old,
+            lambda: app.sync.send(old, "chat", 1) and old,
+            lambda: app.sync.move(old, delay_s=0) and old,
+            lambda: app.sync.cancel(old) and old,
+        )
+        for wait, change in itertools.product(waits, changes):
+            with rolled_back():
+                with transaction.atomic():
+                    job = change()
+                with pytest.raises(rota.RotaError, match="Cannot wait"):
+                    wait(job)
+        with rolled_back():
+            note.enqueue()
+            with rota.outside_transaction():
+                app.sync.cancel(old)
+            with pytest.raises(rota.JobCancelled):
+                app.sync.result(old, timeout_s=30)
+            for run in (async_to_sync(drain), lambda app: asyncio.run(drain(app))):
+                with pytest.raises(rota.RotaError, match="TransactionTestCase"):
+                    run(app)
+
+    def test_an_event_loop_that_cannot_reach_the_transaction_is_refused(self):
+        with self.adds(0), rolled_back(), pytest.raises(SynchronousOnlyOperation, match="async_to_sync"):
+            asyncio.run(note.aenqueue())
+
+    def test_a_coroutine_outside_a_transaction_may_block(self):
+        async def view():
+            note.enqueue()
+
+        with self.adds(2):
+            asyncio.run(view())
+            async_to_sync(view)()
 
     def test_a_manual_transaction_is_joined(self):
         with self.adds(0):
@@ -175,7 +250,7 @@ class Atomic(unittest.TestCase):
 
     def test_a_reminder_is_replaced_in_the_transaction(self):
         def reschedule(user):
-            app.sync.jobs.cancel(task=add, payload={"a": user}, conn=connection)
+            app.sync.jobs.cancel(task=add, payload={"a": user})
             return add.using(delay_s=3600).enqueue(user).id
 
         def reminders():
@@ -184,10 +259,8 @@ class Atomic(unittest.TestCase):
         old, other = reschedule("ann"), reschedule("bob")
         with rolled_back():
             new = reschedule("ann")
-            assert app.sync.status(new, conn=connection).state == "queued"
-            with pytest.raises(rota.JobNotFound):
-                app.sync.status(new)
-            assert reminders() == [old]
+            assert app.sync.status(new).state == "queued"
+            assert reminders() == [new]
         assert reminders() == [old]
         with transaction.atomic():
             reschedule("ann")
@@ -195,7 +268,7 @@ class Atomic(unittest.TestCase):
         assert reminders() == [new]
         with rolled_back():
             app.sync.cancel(other)
-        assert app.sync.status(other).state == "cancelled"
+        assert app.sync.status(other).state == "queued"
 
     def test_a_task_is_found_on_each_queue_and_backend(self):
         def ids(**conditions):

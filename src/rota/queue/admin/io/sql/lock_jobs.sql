@@ -1,5 +1,6 @@
 -- Locks open or ended jobs for an operator's action, without waiting, and returns the facts that decide the action.
--- Parameters: $1 ids uuid[], $2 the only tenant whose jobs may be changed text (null: any).
+-- Parameters: $1 ids uuid[], $2 the only tenant whose jobs may be changed text (null: any), $3 the open jobs that
+--   must not be locked uuid[]. A leased one of these is returned like a locked job.
 -- Rows, for each job that exists and is not another tenant's: id, owned boolean, and if the row was locked, state,
 --   kind, dedupe_key, batch_id, finished_at and the booleans for_runner, due, may_still_run, parked and batch_open. The
 --   state is null if another transaction has locked the row, or has moved it to the other table in the meantime.
@@ -18,7 +19,14 @@ WITH seen AS MATERIALIZED (
     SELECT seen.id, job.* FROM seen CROSS JOIN LATERAL (
         SELECT o.state, o.kind, o.dedupe_key, o.place, o.batch_id, coalesce(o.set_aside_due, o.run_after) AS run_after,
                NULL::timestamptz AS finished_at, NULL::timestamptz AS runs_until, o.key_stage
-        FROM :"schema".open_jobs AS o WHERE o.id = seen.id AND seen.open AND seen.owned FOR UPDATE SKIP LOCKED
+        FROM :"schema".open_jobs AS o WHERE o.id = seen.id AND seen.open AND seen.owned AND seen.id <> ALL ($3::uuid[])
+        FOR UPDATE SKIP LOCKED
+    ) AS job
+    UNION ALL
+    SELECT seen.id, job.* FROM seen CROSS JOIN LATERAL (
+        SELECT o.state, o.kind, o.dedupe_key, o.place, o.batch_id, o.run_after, NULL::timestamptz, NULL::timestamptz, o.key_stage
+        FROM :"schema".open_jobs AS o
+        WHERE o.id = seen.id AND seen.owned AND seen.id = ANY ($3) AND :unindexed(o.state) = 'leased' LIMIT 1
     ) AS job
     UNION ALL
     SELECT seen.id, job.* FROM seen CROSS JOIN LATERAL (

@@ -5,7 +5,7 @@
 -- Locks: the rows, as in cancel.sql. It sends a NOTIFY at commit if a job is due and a worker is idle.
 -- Index: open_jobs_pkey, one lookup per id regardless of statistics (for BETWEEN, see finish.sql).
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($6::timestamptz, now()) AS now
+    SELECT coalesce($6::timestamptz, statement_timestamp()) AS now
 ), held AS MATERIALIZED (
     SELECT given.id, locked.state
     FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (

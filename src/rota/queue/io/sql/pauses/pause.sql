@@ -6,7 +6,7 @@
 -- Locks: the row of the pause, and the expired pauses, which are deleted.
 -- Index: pauses_pkey; the table is small.
 WITH clock AS MATERIALIZED (
-    SELECT coalesce($now::timestamptz, now()) AS now
+    SELECT coalesce($now::timestamptz, statement_timestamp()) AS now
 ), over AS (
     DELETE FROM :"schema".pauses AS p USING clock WHERE p.until <= clock.now AND (p.scope, p.name) <> ($scope, $name)
 )
