@@ -217,9 +217,12 @@ SETTINGS_INTRODUCTION: Final = """\
 # Settings
 
 Rota reads `rota.toml` in the working folder (or the file named by `ROTA_CONFIG`), then environment variables, then
-options and arguments. The later source wins. An unknown or invalid setting stops the program with status 2. In a Django
-project, [the setting `ROTA`](../guide/django.md#settings) comes before all of these. A service logs the source of each
-setting when it starts.
+options and arguments. The later source wins. In a Django project, [the setting `ROTA`](../guide/django.md#settings) and
+the `rota.toml` beside `manage.py` come before these. A service logs the source of each setting when it starts.
+
+An unknown or invalid setting stops the program with status 2. A worker also refuses to start if it would miss a setting
+in `[tool.rota]` of `pyproject.toml`, or in a `.env` file that is not loaded. To ignore such a variable, set it to empty
+text in the environment.
 
 ```toml
 # rota.toml

@@ -1,12 +1,15 @@
 """Reports where an app's settings came from, and what a program has written that takes no effect."""
 
+from functools import partial
 from typing import Final
 
 from rota.app.declarations import Declarations
+from rota.errors import SettingsError
 from rota.io.logs import sources
 from rota.io.logs.log import get_logger
 from rota.io.postgres import framework
 from rota.settings import django_setting
+from rota.settings.loading import is_lost
 from rota.settings.unread import unread_settings
 
 log: Final = get_logger("rota.worker")
@@ -21,17 +24,17 @@ def log_sources(app: Declarations) -> None:
 
 
 def log_ignored(app: Declarations, *, runs_tasks: bool = True) -> None:
-    """Logs a warning for each setting that the app ignores, and for the code that its worker does not run."""
+    """Raises `SettingsError` for a setting that the app ignores, and logs the code that its worker does not run."""
     if django_setting.is_loaded() and framework.current.log_ignored is not None:
         framework.current.log_ignored(app, runs_tasks=runs_tasks)
         return
-    log_unread(unread_settings())
+    refuse_unread(unread_settings(partial(is_lost, applied=app.settings)))
 
 
-def log_unread(advice: list[str]) -> None:
-    """Logs a warning for each setting that takes no effect."""
-    for one in advice:
-        log.warning("some settings are not read", advice=one)
+def refuse_unread(advice: list[str]) -> None:
+    """Raises `SettingsError` with the advice about the settings that take no effect, if there is any."""
+    if advice:
+        raise SettingsError(" ".join(advice))
 
 
 def log_skipped(advice: list[str]) -> None:

@@ -105,7 +105,7 @@ def fetch_setting(settings: Settings) -> bool:
         hasattr(project_settings, "ROTA")  # The first use loads them.
     else:
         _fetch_through_child()
-    return bool(django_setting.values())
+    return bool(django_setting.values() or django_setting.project_folder())
 
 
 def _fetch_through_child() -> None:

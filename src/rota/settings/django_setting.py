@@ -8,6 +8,7 @@ import json
 import os
 import sys
 from collections.abc import Mapping, Set
+from pathlib import Path
 from typing import Any, Final
 
 from rota.settings.fields import CHECKS, TABLE_CHECKS, in_unit_of
@@ -81,9 +82,25 @@ def plain(name: str, value: Any) -> Any:
     return in_unit_of(name, value)
 
 
+def project_folder() -> Path | None:
+    """Returns the folder of the project's `manage.py`, if this process belongs to a project that has one."""
+    if not is_loaded() and (copy := _inherited()) is not None and (folder := copy.get("folder")):
+        return Path(folder)
+    if not (is_loaded() or django_settings_module()):
+        return None
+    module_file = getattr(sys.modules.get(django_settings_module() or ""), "__file__", None)
+    # The settings may be in a folder below it, such as `src`, or be installed elsewhere.
+    above_settings = Path(module_file).parents if module_file else ()
+    for folder in (*above_settings, *sys.path):
+        if os.path.isfile(os.path.join(folder, "manage.py")):
+            return Path(os.path.realpath(folder))
+    return None
+
+
 def exported() -> str:
     """Returns the value of `VARIABLE` for this project."""
-    return json.dumps({"module": django_settings_module(), "values": values(), "time_zone": time_zone()}, default=str)
+    copy = {"module": django_settings_module(), "values": values(), "time_zone": time_zone()}
+    return json.dumps({**copy, "folder": project_folder()}, default=str)
 
 
 def inherit(copy: str) -> None:

@@ -968,7 +968,7 @@ class Settings:
         raise SettingsError(
             "No database is set. Set ROTA_DSN=postgresql://user@host/database (or embedded:./rota-data for an "
             f"embedded PostgreSQL), or set dsn in rota.toml. {URL_VARIABLE} {fallback}."
-            + "".join(f" {advice}" for advice in unread_settings(URL_VARIABLE, "PGHOST", "PGDATABASE"))
+            + "".join(f" {advice}" for advice in unread_settings(_may_name_database))
         )
 
     def _check_databases(self) -> None:
@@ -987,6 +987,10 @@ class Settings:
             for name in getattr(self, table):
                 named.check_name(name, self.databases, source=f" in [{table}] or {variable}_{name.upper()}")
         named.check_distinct(self.databases)
+
+
+def _may_name_database(variable: str, _value: str) -> bool:
+    return variable.startswith("ROTA_") or variable in (URL_VARIABLE, "PGHOST", "PGDATABASE")
 
 
 def _metadata(key: str) -> dict[str, Any]:

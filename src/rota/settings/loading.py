@@ -109,6 +109,7 @@ def load(
         flags: Values from the command line or from code, by field name. None means unset.
         environ: The environment. The default is that of this process.
         folder: Where to look for `rota.toml`, unless `ROTA_CONFIG` names a file. The default is the working folder.
+            The one beside a Django project's `manage.py` is read before it.
 
     Raises:
         SettingsError: A setting is unknown or invalid.
@@ -162,14 +163,30 @@ def sources(flags: Mapping[str, Any] | None = None) -> dict[str, str]:
     return collected.sources
 
 
-def settings_file() -> Path | None:
-    """Returns the file that `load` reads, if there is one."""
-    return _find_file(os.environ, None)
+def settings_files() -> list[Path]:
+    """Returns the files that `load` reads, in that order."""
+    return _find_files(os.environ, None)
 
 
 def is_file_named() -> bool:
     """Whether `ROTA_CONFIG` selects the file."""
     return bool(os.environ.get(FILE_VARIABLE, "").strip())
+
+
+def is_lost(variable: str, text: str, *, applied: Settings) -> bool:
+    """Whether a variable that is not loaded would change a setting that has its default."""
+    name = variable.removeprefix(PREFIX).lower()
+    # A command may name its app.
+    if not variable.startswith(PREFIX) or not text or name == "app":
+        return False
+    if name not in CHECKS:
+        tables = [table for table, prefix in TABLE_PREFIXES.items() if variable.startswith(prefix)]
+        return variable == FILE_VARIABLE or name in TABLE_CHECKS or any(not getattr(applied, table) for table in tables)
+    default = getattr(Settings(), name)
+    try:
+        return bool(getattr(applied, name) == default != CHECKS[name](text))
+    except ValueError:
+        return bool(getattr(applied, name) == default)
 
 
 def missing_secret(error: SettingsError) -> str | None:
@@ -272,20 +289,19 @@ def _fallback_dsn(environ: Mapping[str, str]) -> str | None:
     return url or None
 
 
-def _find_file(environ: Mapping[str, str], folder: Path | None) -> Path | None:
+def _find_files(environ: Mapping[str, str], folder: Path | None) -> list[Path]:
     if named := environ.get(FILE_VARIABLE, "").strip():
         path = path_of(named)
         # A file that exists but is inaccessible is reported when it is read.
         with contextlib.suppress(PermissionError):
             if not stat.S_ISREG(_mode_of(path)):
                 raise SettingsError(f"{FILE_VARIABLE} names {named}, but there is no such file.")
-        return path
+        return [path]
+    folders = [django_setting.project_folder()]
     # The working folder may be inaccessible, as after `sudo -u`, or deleted.
     with contextlib.suppress(OSError):
-        path = (folder or Path.cwd()) / FILE_NAME
-        if path.is_file():
-            return path
-    return None
+        folders.append(folder or Path.cwd())
+    return [one / FILE_NAME for one in dict.fromkeys(folders) if one is not None and os.path.isfile(one / FILE_NAME)]
 
 
 def _mode_of(path: Path) -> int:
@@ -302,7 +318,7 @@ def _read_documents(environ: Mapping[str, str], folder: Path | None) -> _Collect
     """Reads the two sources that have keys and tables."""
     collected = _Collected()
     _read_document(_without_blanks(django_setting.values()), collected, place=django_setting.PLACE)
-    if path := _find_file(environ, folder):
+    for path in _find_files(environ, folder):
         try:
             content = parse_toml(read_text(path))
         except TextFileError as error:

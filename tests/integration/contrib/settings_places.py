@@ -1,11 +1,10 @@
 """A program that writes each setting into each plausible place of a Django project, and prints those that get lost.
 
-A setting is lost if it has no effect, and neither a warning nor an error names it. It runs in the project's folder.
+A setting is lost if it has no effect, and no error at a worker's start names it. It runs in the project's folder.
 With the argument `samples`, the settings outside `SAMPLES` and `OWN_NAMES` are written only into `ROTA`.
 """
 
 import json
-import logging
 import os
 import sys
 from contextlib import chdir, contextmanager
@@ -83,7 +82,7 @@ def places(name, value):
     yield "a variable", {"ROTA": rota}, patch.dict(os.environ, {variable: str(value)}), variable
     for folder in (PROJECT, PROJECT.parent):
         files = {
-            "rota.toml": (toml(name, value), name if folder == PROJECT else "rota.toml"),
+            "rota.toml": (toml(name, value), name),
             "pyproject.toml": ("[tool.rota]\n" + toml(name, value), "[tool.rota]"),
             ".env": (f"{variable}={value}\n", variable),
         }
@@ -92,21 +91,15 @@ def places(name, value):
 
 
 def outcome(name):
-    """Returns the setting's value in a new app, the check's warnings, and the log of a worker's start."""
+    """Returns the setting's value in a new app, the check's warnings, and the error of a worker's start."""
     app = project.DjangoApp()
     warnings = " ".join(warning.msg for warning in report.warnings(lambda: app))
-    logged.clear()
     try:
         value = getattr(app.settings, name, None)
-        ignored.log_ignored(app)
+        ignored.log_ignored(app, runs_tasks=False)
     except SettingsError as error:
         return None, warnings, str(error)
-    return value, warnings, " ".join(logged)
-
-
-class Collector(logging.Handler):
-    def emit(self, record):
-        logged.append(repr(vars(record)))
+    return value, warnings, ""
 
 
 django.setup()
@@ -115,8 +108,7 @@ from rota.contrib.django import conf, project  # noqa: E402
 from rota.contrib.django.checks import report  # noqa: E402
 
 assert {*CHECKS, *TABLE_CHECKS} >= SAMPLES
-logged, tried = [], 0
-logging.getLogger("rota").addHandler(Collector())
+tried = 0
 sys.path.insert(0, str(PROJECT))
 for name, value in {**{name: sample(name) for name in (*CHECKS, *TABLE_CHECKS)}, **OWN_NAMES}.items():
     wanted = object()
@@ -133,6 +125,14 @@ for name, value in {**{name: sample(name) for name in (*CHECKS, *TABLE_CHECKS)},
                 print(f"false warning: {name} in {place}: {warnings or log}")
         elif place in ("ROTA", "ROTA, in capitals") and name not in OWN_NAMES:
             print(f"no effect: {name} in {place}: {warnings}")
+        elif name == "no_such_thing" and not log and word.lower() in warnings.lower():
+            continue  # It may be the project's own.
+        elif (
+            place.startswith(".env")
+            and (name in OWN_NAMES or name == "app")
+            and f"ROTA_{name.upper()}" not in conf.NAMES
+        ):
+            continue  # It would have no effect there either.
         elif word.lower() not in warnings.lower() or word.lower() not in log.lower():
             print(f"lost: {name} in {place}: {warnings}")
 print("tried", tried)

@@ -101,10 +101,14 @@ TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend", "MAX_TRIES": 
 """
     folder = project(tmp_path, dsn=migrated_dsn, settings=settings, files=MISTAKES)
     checked, worked = manage(folder, "check"), manage(folder, "rota", "worker", "--burst")
-    assert (checked.status, worked.status) == (0, 0)
-    unread, not_run = (
-        logged(worked, event, "advice") for event in ("some settings are not read", "some code is not run")
-    )
+    assert (checked.status, worked.status) == (0, 2)
+    unread = [line.partition(") ")[2] for line in checked.err.splitlines() if "(rota.W002)" in line]
+    assert [advice for advice in unread if advice not in worked.err] == []
+    with (folder / "mysite/settings.py").open("a") as file:
+        file.write("SILENCED_SYSTEM_CHECKS = ['rota.W002']")
+    worked = manage(folder, "rota", "worker", "--burst")
+    assert worked.status == 0
+    not_run = logged(worked, "some code is not run", "advice")
     by_id = {"W002": unread, "W003": not_run[:-1], "W005": not_run[-1:]}
     assert sorted(line for line in checked.err.splitlines() if line.startswith("?")) == sorted(
         f"?: (rota.{check}) {advice}" for check, found in by_id.items() for advice in found
@@ -114,15 +118,14 @@ TASKS = {"default": {"BACKEND": "rota.contrib.django.RotaBackend", "MAX_TRIES": 
         "ROTA_ATOMIC_ENQUEUES is ignored. Did you mean ROTA_ATOMIC_ENQUEUE = …?",
         'ROTA_KEEP_DAYS is ignored. Write ROTA = {"keep_days": …}',
         """['MAX_TRIES'] is ignored. Write "OPTIONS": {"max_tries": …}""",
-        f"{folder}/rota.toml is ignored",
         "sync_leads (scheduled), in crm.tasks: they are declared on another app",
         "dun (scheduled), in billing.tasks: its app does not include their blueprint",
         "Nothing imports crm.schedules, billing.tasks.refunds, mysite.tasks, mysite.jobs.mail,",
     ]
     assert len(unread + not_run) == len(expected)
-    assert [part for part, advice in zip(expected, unread + not_run, strict=True) if part not in advice] == []
+    assert [part for part in expected if part not in " ".join(unread + not_run)] == []
     assert logged(worked, "settings are read", "sources") == [
-        "the environment: log_format; the Django setting ROTA: poll_s"
+        f"{folder}/rota.toml: keep_failed_days; the environment: log_format; the Django setting ROTA: poll_s"
     ]
 
 
@@ -234,6 +237,18 @@ def test_the_command_needs_a_zone_to_store_a_schedule(tmp_path, migrated_dsn, th
     argv = [*command, "schedules", "set", "daily", "cleanup", "--cron", "0 9 * * *"]
     done = run(argv, folder=folder, environ=IN_DJANGO | {"ROTA_DSN": migrated_dsn})
     assert done.status == 2 and "tz='America/New_York'" in done.err
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("how", ["manage.py", "project's database", "own database"])
+def test_the_file_beside_manage_py_is_read_from_any_folder(tmp_path, dsn, psql, how):
+    folder = project(tmp_path, dsn=dsn, files={"rota.toml": "schema = 'jobs'"})
+    (tmp_path / "rota.toml").write_text("poll_s = 2")
+    environ = IN_DJANGO | {"PYTHONPATH": str(folder)} | ({"ROTA_DSN": dsn} if how == "own database" else {})
+    command = [sys.executable, str(folder / "manage.py"), "rota"] if how == "manage.py" else ROTA
+    done = run([*command, "migrate", "up"], folder=tmp_path, environ=environ)
+    assert done.status == 0, done.err
+    assert psql(dsn, "SELECT schemaname FROM pg_tables WHERE tablename = 'open_jobs'") == "jobs"
 
 
 SCHEMA = "print('noise')\nROTA = {'schema': 'jobs'}"

@@ -71,3 +71,12 @@ async def test_audit_entries_are_kept_for_the_stored_periods(database):
     await Retention(database, keep_s=None, keep_failed_s=None, audit_s=None).remove()
     assert len(await database.fetch("SELECT FROM rota.console_audit")) == 2
     assert len(await database.fetch("SELECT FROM rota.runner_audit")) == 1
+
+
+@pytest.mark.ci
+def test_a_worker_refuses_to_start_without_the_period_in_an_env_file(site):
+    site.write("@app.task\ndef work(): ...")
+    (site.folder / ".env").write_text("ROTA_KEEP_DAYS=90")
+    refused = site.rota("worker", "shop:app", "--burst")
+    assert refused.status == 2 and "ROTA_KEEP_DAYS is in .env" in refused.err
+    assert site.rota("--env-file", ".env", "worker", "shop:app", "--burst").status == 0

@@ -28,11 +28,16 @@ class StoredPeriods:
         self._is_worker = is_worker
         self._has_stored = False
 
-    async def sync(self, *, now: datetime | None = None) -> dict[tuple[str, str], float]:
-        """Stores this process's periods, and returns those that apply, in seconds by setting and kind."""
+    async def sync(self, *, at_start: bool = False, now: datetime | None = None) -> dict[tuple[str, str], float]:
+        """Stores this process's periods, and returns those that apply, in seconds by setting and kind.
+
+        With `at_start`, it leaves the defaults of the kinds, which may be hundreds, to the first round of retention.
+        """
         wishes = list(self._wishes())
         if self._is_worker:
             wishes += [one for row in await self._sql.fetch("previous_periods.sql") for one in _previous_wishes(row)]
+        if at_start:
+            wishes = [one for one in wishes if one.origin is not Origin.DEFAULT or one.kind == WHOLE_DATABASE]
         stored, clock = await self._read()
         written, deleted = changes(stored, wishes, now=now or clock)
         if written:

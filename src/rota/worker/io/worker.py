@@ -733,7 +733,7 @@ class Worker:
         try:
             async with asyncio.timeout(WARM_S):
                 await self._store.warm(self.holder, connections=BUSY_CONNECTIONS)
-                await periods.sync()
+                await periods.sync(at_start=True)
         except Exception as error:
             # The loops will hit the same error, log it and retry.
             log.info("the worker starts with cold connections", error=str(error) or type(error).__name__)

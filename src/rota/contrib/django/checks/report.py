@@ -1,4 +1,4 @@
-"""Gives the same advice in `manage.py check` and in a worker's log. SILENCED_SYSTEM_CHECKS applies to both.
+"""Gives the same advice in `manage.py check` and at a worker's start. SILENCED_SYSTEM_CHECKS applies to both.
 
 All of it is warnings, because a system check's error would stop `migrate` and `runserver` too.
 """
@@ -14,7 +14,7 @@ from django.core.checks import Warning
 from rota.app import ignored
 from rota.app.declarations import Declarations
 from rota.contrib.django import conf, discovery
-from rota.contrib.django.checks.settings import ignored_settings
+from rota.contrib.django.checks.settings import Ignored, ignored_settings
 from rota.contrib.django.checks.tasks import ignored_tasks, unimported_modules
 from rota.errors import RotaError, SettingsError
 
@@ -28,7 +28,7 @@ MODULE: Final = "rota.W005"
 def log_ignored(app: Declarations, *, runs_tasks: bool) -> None:
     """Does the work of `rota.app.ignored.log_ignored` in a Django project."""
     if SETTING not in settings.SILENCED_SYSTEM_CHECKS:
-        ignored.log_unread(_setting_advice(app))
+        ignored.refuse_unread([one.advice for one in _setting_advice(app) if one.is_lost])
     if not (runs_tasks and apps.ready):
         return
     if TASK not in settings.SILENCED_SYSTEM_CHECKS:
@@ -50,7 +50,7 @@ def warnings(load_app: Callable[[], Declarations]) -> list[Any]:
     except RotaError as error:
         return [_cannot_start(error)]
     return [
-        *(Warning(advice, id=SETTING) for advice in _setting_advice(app)),
+        *(Warning(one.advice, id=SETTING) for one in _setting_advice(app)),
         *(Warning(advice, id=TASK) for advice in ignored_tasks(app)),
         *(Warning(advice, id=MODULE) for advice in unimported_modules()),
     ]
@@ -69,9 +69,9 @@ def _validate(app: Declarations) -> None:
         app._taken()
 
 
-def _setting_advice(app: Declarations) -> list[str]:
+def _setting_advice(app: Declarations) -> list[Ignored]:
     try:
         return ignored_settings(app)
     except SettingsError as error:
         # An app with a `Settings` object of its own runs although another source is invalid.
-        return [str(error)]
+        return [Ignored(str(error), is_lost=False)]

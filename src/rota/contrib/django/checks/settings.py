@@ -4,8 +4,9 @@ import difflib
 import os
 import sys
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from django.conf import settings
 
@@ -18,8 +19,25 @@ from rota.settings.loading import FILE_NAME, FILE_VARIABLE, PREFIX, TABLE_PREFIX
 from rota.settings.unread import unread_settings
 from rota.worker.handlers.job_options import KindOptions
 
+NO_SUCH_SETTING: Final = (
+    "Rota has no such setting. Those for the dictionary ROTA are listed in docs/reference/settings.md."
+)
 
-def ignored_settings(app: Declarations) -> list[str]:
+
+@dataclass(frozen=True, slots=True)
+class Ignored:
+    """A setting that takes no effect.
+
+    Attributes:
+        advice: What to write instead.
+        is_lost: Whether it stops a worker. It does not if it may be the project's own, or another source overrides it.
+    """
+
+    advice: str
+    is_lost: bool = True
+
+
+def ignored_settings(app: Declarations) -> list[Ignored]:
     """Returns advice for each setting that this app does not get.
 
     Raises:
@@ -29,27 +47,29 @@ def ignored_settings(app: Declarations) -> list[str]:
         *_unknown_keys(),
         *_overridden_keys(app),
         *_unread_names(app.settings),
-        *_misplaced_options(),
-        *_unread_files(),
+        *map(Ignored, _misplaced_options()),
+        *map(Ignored, _unread_files(app)),
     ]
 
 
-def _unknown_keys() -> Iterator[str]:
+def _unknown_keys() -> Iterator[Ignored]:
     written = django_setting.written()
     if written is None:
         return
     if not isinstance(written, Mapping):
-        yield 'The Django setting ROTA is ignored. Write a dictionary, such as ROTA = {"keep_days": 30}.'
+        yield Ignored('The Django setting ROTA is ignored. Write a dictionary, such as ROTA = {"keep_days": 30}.')
         return
     for key in map(str, written):
         name = key.lower()
         if not django_setting.is_setting(name):
-            yield f"ROTA[{shortened(key)!r}] is ignored. {_advice(name.removeprefix(PREFIX.lower()))}"
+            yield _misspelled(f"ROTA[{shortened(key)!r}]", name.removeprefix(PREFIX.lower()))
     if "database" in django_setting.values() and not conf.several() and not loading.load().databases:
-        yield "ROTA['database'] selects one of several databases. For an alias in DATABASES, set ROTA_DATABASE."
+        yield Ignored(
+            "ROTA['database'] selects one of several databases. For an alias in DATABASES, set ROTA_DATABASE."
+        )
 
 
-def _overridden_keys(app: Declarations) -> Iterator[str]:
+def _overridden_keys(app: Declarations) -> Iterator[Ignored]:
     """Variables and options are meant to override `ROTA`. Anything else that does is reported."""
     sources = loading.sources(app._flags)
     for name, value in django_setting.values().items():
@@ -58,22 +78,28 @@ def _overridden_keys(app: Declarations) -> Iterator[str]:
         keys = [f"{name}.{key}" for key in value] if isinstance(value, dict) else [name]
         found = {sources[key] for key in keys if key in sources} - {loading.ENVIRONMENT, loading.OPTIONS}
         if files := found - {django_setting.PLACE}:
-            yield f"ROTA[{name!r}] is ignored, because {min(files)} has another value. Remove one of them."
+            advice = f"ROTA[{name!r}] is ignored, because {min(files)} has another value. Remove one of them."
+            yield Ignored(advice, is_lost=False)
         elif found and getattr(app.settings, name) != getattr(loading.load(flags=app._flags), name):
-            yield (
+            yield Ignored(
                 f"ROTA[{name!r}] is ignored, because the app has a Settings object of its own, or was used before "
                 "Django had loaded its settings. Create the app without settings=, and do not use it in settings.py."
             )
 
 
-def _unread_names(applied: Settings) -> Iterator[str]:
+def _unread_names(applied: Settings) -> Iterator[Ignored]:
     """Reports the other `ROTA_*` Django settings, unless the project has passed their values on."""
     for variable in dir(settings):
         if not variable.startswith(PREFIX) or variable in conf.NAMES:
             continue
         name, value = variable.removeprefix(PREFIX).lower(), getattr(settings, variable)
         if value is not None and not _has_value(applied, name, value) and not _is_variable(variable, value):
-            yield f"The Django setting {shortened(variable)} is ignored. {_advice(name)}"
+            yield _misspelled(f"The Django setting {shortened(variable)}", name)
+
+
+def _misspelled(written: str, name: str) -> Ignored:
+    advice = _advice(name)
+    return Ignored(f"{written} is ignored. {advice or NO_SUCH_SETTING}", is_lost=advice is not None)
 
 
 def _misplaced_options() -> Iterator[str]:
@@ -102,7 +128,7 @@ def _has_value(applied: Settings, name: str, written: Any) -> bool:
     return False
 
 
-def _advice(name: str) -> str:
+def _advice(name: str) -> str | None:
     """Returns where to write the setting that has this name, in lower case and without the prefix."""
     variable = PREFIX + name.upper()
     if variable == FILE_VARIABLE:
@@ -116,7 +142,7 @@ def _advice(name: str) -> str:
     known = [*CHECKS, *TABLE_CHECKS, *django_setting.DJANGO_ONLY]
     for closest in difflib.get_close_matches(name, known, n=1, cutoff=0.7):
         return f"Did you mean {_spelling(closest)}?"
-    return "Rota has no such setting. Those for the dictionary ROTA are listed in docs/reference/settings.md."
+    return None
 
 
 def _spelling(name: str) -> str:
@@ -124,26 +150,38 @@ def _spelling(name: str) -> str:
     return f"{variable} = …" if variable in conf.NAMES else f'ROTA = {{"{name}": …}}'
 
 
-def _unread_files() -> Iterator[str]:
-    folders, read = _project_folders(), loading.settings_file()
+def _unread_files(app: Declarations) -> Iterator[str]:
+    folders, read = _project_folders(), loading.settings_files()
     for folder in folders:
         path = folder / FILE_NAME
-        if not loading.is_file_named() and os.path.isfile(path) and not (read and path.samefile(read)):
+        if not loading.is_file_named() and os.path.isfile(path) and not any(map(path.samefile, read)):
             yield (
-                f"{path} is ignored, because it is not in the working folder. Move its settings to ROTA in the Django "
-                f"settings, or set the environment variable {FILE_VARIABLE}={path}."
+                f"{path} is ignored, because it is neither beside manage.py nor in the working folder. Move it beside "
+                f"manage.py, or set the environment variable {FILE_VARIABLE}={path}."
             )
     # Packages such as python-decouple read `.env` without changing the environment.
     passed_on = {*dir(settings), *(PREFIX + name.upper() for name in django_setting.values())}
-    yield from unread_settings(passed_on=passed_on)
+
+    # The project's database is only the default of these two.
+    given = loading.sources(app._flags)
+    applied = replace(
+        app.settings, **{name: getattr(Settings(), name) for name in ("dsn", "schema") if name not in given}
+    )
+
+    def is_lost(variable: str, text: str) -> bool:
+        return variable not in passed_on and (
+            variable in conf.NAMES or loading.is_lost(variable, text, applied=applied)
+        )
+
+    yield from unread_settings(is_lost)
     for folder in folders:
         if str(folder) != os.path.realpath(os.curdir):
-            yield from unread_settings(folder=folder, passed_on=passed_on)
+            yield from unread_settings(is_lost, folder=folder)
 
 
 def _project_folders() -> list[Path]:
     """Returns the folder of manage.py, BASE_DIR, and the folders that lead to the settings module."""
-    folders = [path for path in sys.path if os.path.isfile(os.path.join(path, "manage.py"))]
+    folders = [str(folder)] if (folder := django_setting.project_folder()) else []
     if isinstance(base := getattr(settings, "BASE_DIR", None), str | os.PathLike):
         folders.append(os.fspath(base))
     module = sys.modules.get(django_setting.django_settings_module() or "")
