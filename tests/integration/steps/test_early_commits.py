@@ -1,8 +1,8 @@
-"""A commit inside a step with `conn=` or a `finish_with` block stores its changes at most once."""
+"""A commit inside a step with `conn=` or a `finish_with` block is refused before it stores anything."""
 
 import itertools
 import sys
-from contextlib import closing, nullcontext
+from contextlib import closing, nullcontext, suppress
 from functools import partial
 
 import asyncpg
@@ -21,7 +21,6 @@ from tests.integration.worker.test_worker import bench, working
 
 __all__ = ["bench", "ledger"]  # fixtures
 
-EARLY = ["transaction committed early"]
 FORMS = ("step", "finish")
 
 
@@ -114,11 +113,11 @@ async def test_each_library(bench, migrated_dsn, libraries):
             await conn.close()
 
     def expected(library, form, reads):
-        if library == "psycopg" and not reads:
-            return "failed", 0, []  # psycopg refuses the commit.
         if (library, form, reads) == ("asyncpg", "finish", False):
             return "failed", 1, []
-        return "done", 1, [] if library == "asyncpg" or (library == "psycopg2" and not reads) else EARLY
+        if library == "asyncpg" or (library == "psycopg2" and not reads):
+            return "done", 1, []  # Rota cannot see these commits.
+        return "failed", 0, []
 
     bench.app.job("flow", retry=RETRY)(plain if libraries is SYNC else coroutine)
     cases = list(itertools.product(libraries, FORMS, (False, True)))
@@ -144,14 +143,12 @@ async def test_other_uses_of_a_session(bench, migrated_dsn):
             if use == "forgets":
                 execute(session, "SELECT 1")
             record(ctx, form, session, work)
-        if use == "refreshes":
-            assert entry.cents == number
 
     by_use = {
         "plain": ("done", 1, []),
         "in begin": ("done", 1, []),
-        "refreshes": ("done", 1, EARLY),
-        "commits in begin": ("failed", 1, EARLY),
+        "refreshes": ("failed", 0, []),
+        "commits in begin": ("failed", 0, []),
         "rolls back": ("failed", 0, []),
     }
     expected = {(use, form): outcome for use, outcome in by_use.items() for form in FORMS}
@@ -165,7 +162,6 @@ async def test_a_transaction_of_psycopg_stays_with_its_caller(bench, migrated_ds
         number, fails = case
 
         def work():
-            conn.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             conn.execute("INSERT INTO ledger VALUES (%s)", [number])
 
         with psycopg.connect(migrated_dsn) as conn:
@@ -175,6 +171,19 @@ async def test_a_transaction_of_psycopg_stays_with_its_caller(bench, migrated_ds
                 raise rota.Fail("no")
 
     expected = {(False,): ("done", 1, []), (True,): ("failed", 0, [])}
+    assert await outcomes(bench, flow, list(expected)) == expected
+
+
+async def test_the_caller_can_commit_after_an_error_in_the_block(bench, migrated_dsn):
+    @bench.app.job
+    def flow(ctx, case: list):
+        with closing(SYNC[case[1]](migrated_dsn)) as conn:
+            execute(conn, f"INSERT INTO ledger VALUES ({case[0]})")
+            with suppress(KeyError), ctx.finish_with(conn):
+                raise KeyError
+            conn.commit()
+
+    expected = {(library,): ("done", 1, []) for library in SYNC}
     assert await outcomes(bench, flow, list(expected)) == expected
 
 
@@ -218,5 +227,5 @@ def test_django(migrated_dsn, psql, tmp_path):
     environ = {"ROTA_DSN": migrated_dsn, "SHOP_DATABASE": environment(migrated_dsn)["SHOP_DATABASE"]}
     done = run([sys.executable, "shop.py"], folder=tmp_path, environ=environ)
     assert done.status == 0, done.err
-    assert psql(migrated_dsn, "SELECT state FROM rota.jobs ORDER BY id").split() == ["failed", "done"]
-    assert psql(migrated_dsn, "SELECT count(*) FROM ledger") == "1"
+    assert psql(migrated_dsn, "SELECT state FROM rota.jobs ORDER BY id").split() == ["failed", "failed"]
+    assert psql(migrated_dsn, "SELECT count(*) FROM ledger") == "0"

@@ -6,7 +6,7 @@ from signal import SIGTERM
 import pytest
 
 PROGRAM = """
-    import decimal, psycopg, warnings
+    import decimal, warnings
 
     warnings.simplefilter("error", UserWarning)
 
@@ -18,10 +18,7 @@ PROGRAM = """
         app.sync.enqueue(mail)
         for name in "abc":
             price = ctx.step(f"price-{name}", lambda: decimal.Decimal("12.50"))
-            conn = psycopg.connect(os.environ["ROTA_DSN"])
-            conn.execute("SELECT 1")
-            ctx.step(f"book-{name}", conn.commit, conn=conn)
-            conn.close()
+            ctx.progress(50)
             ctx.wait(name)
         return price * 2
 
@@ -33,15 +30,12 @@ PROGRAM = """
         await app.enqueue(mail)
         for name in "abc":
             price = await ctx.step(f"price-{name}", lambda: decimal.Decimal("12.50"))
-            conn = psycopg.connect(os.environ["ROTA_DSN"])
-            conn.execute("SELECT 1")
-            await ctx.step(f"book-{name}", conn.commit, conn=conn)
-            conn.close()
+            ctx.progress(50)
             await ctx.wait(name)
         return price * 2
 """
 TASKS = ("coroutine", "process", "thread")
-EVENTS = ("transaction committed early",)
+EVENTS = ("progress out of range",)
 
 
 @pytest.mark.ci

@@ -13,7 +13,6 @@ class Mistake(StrEnum):
     """The log event of a warning."""
 
     RESULT_CHANGES = "step result changes"
-    EARLY_COMMIT = "transaction committed early"
     SHORT_SOUND = "short sound"
     PROGRESS_RANGE = "progress out of range"
 

@@ -19,7 +19,6 @@ from rota.errors import RotaError, StepError
 from rota.io import patches, tracing
 from rota.io.without_loop import without_loop
 from rota.queue.arguments.mistakes import Mistake
-from rota.queue.client.io import early_commits
 from rota.queue.client.io.adapters import is_async, is_sync
 from rota.queue.client.io.transactions import atomic, atomic_sync, unwrapped
 from rota.queue.failures import Failure
@@ -470,9 +469,8 @@ class StepTry(Struct):
                 f"Step {name!r} has both conn and timeout_s, but a plain function cannot be stopped while it uses the "
                 "connection. Set PostgreSQL's statement_timeout instead, or use a coroutine function."
             )
-        warn = partial(self.branches.warn, Mistake.EARLY_COMMIT, early_commits.ADVICE, name)
         if is_async(conn) and not blocking:
-            async with atomic(conn, block=True, on_commit=warn) as self.commits:
+            async with atomic(conn, block=True) as self.commits:
                 return await self._call_and_write_on(conn, blocking=False)
             raise RuntimeError(_ROLLED_BACK)
         if not is_sync(conn) or (self.signature.is_async and not blocking):
@@ -483,7 +481,7 @@ class StepTry(Struct):
             )
 
         def in_transaction() -> Step:
-            with atomic_sync(conn, block=True, on_commit=warn) as self.commits:
+            with atomic_sync(conn, block=True) as self.commits:
                 return without_loop(self._call_and_write_on(conn, blocking=True))
             raise RuntimeError(_ROLLED_BACK)
 

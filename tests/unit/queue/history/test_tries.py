@@ -139,7 +139,7 @@ def test_a_job_stores_each_warning_about_a_mistake_once():
     new = [
         warning(1, "new"),
         warning(2, None),
-        warning(3, "old", event=Mistake.EARLY_COMMIT.value),
+        warning(3, "old", event=Mistake.PROGRESS_RANGE.value),
         warning(4, "old", lease=Lease(UUID(int=2), 3)),
         warning(5, "old", event="of the task"),
         warning(6, "old", event="of the task"),

@@ -6,31 +6,27 @@ connection where each statement would otherwise autocommit.
 """
 
 import importlib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, contextmanager, suppress
 from types import TracebackType
 from typing import Any, Final
 
 from rota.errors import EnqueueError
 from rota.queue.client.io.adapters import is_async, is_sync, known_name
-from rota.queue.client.io.early_commits import PsycopgBlock, SqlAlchemyBlock
+from rota.queue.client.io.early_commits import PSYCOPG_IN_TRANSACTION, PsycopgBlock, SqlAlchemyBlock
 
 _PSYCOPG_IDLE: Final = 0
 """The value of `TransactionStatus.IDLE` in psycopg and psycopg2, which comes from libpq."""
-_PSYCOPG_IN_TRANSACTION: Final = 2
 _PSYCOPG_FAILED: Final = 3
 
 
-def atomic(
-    conn: Any, *, block: bool = False, on_commit: Callable[[], None] = lambda: None
-) -> AbstractAsyncContextManager[bool]:
+def atomic(conn: Any, *, block: bool = False) -> AbstractAsyncContextManager[bool]:
     """Makes the statements in the block atomic, on an asynchronous connection.
 
     Args:
         conn: The caller's connection. An unsupported one is not rejected here, but by its first statement.
         block: Whether this implements a `with` block of the caller's. Such a block commits on exit, unless a
-            transaction was already open on entry.
-        on_commit: Called if the caller has committed inside such a block; see `early_commits`.
+            transaction was already open on entry. It refuses a commit inside; see `early_commits`.
 
     Returns:
         A context manager that provides whether a new transaction was opened, which is committed on exit.
@@ -38,7 +34,7 @@ def atomic(
     Raises:
         EnqueueError: The connection cannot have a transaction.
     """
-    return _Atomic(conn, block, on_commit)
+    return _Atomic(conn, block)
 
 
 class _Atomic:
@@ -50,18 +46,17 @@ class _Atomic:
 
     _stack: AsyncExitStack
 
-    def __init__(self, conn: Any, block: bool, on_commit: Callable[[], None]) -> None:
+    def __init__(self, conn: Any, block: bool) -> None:
         self._conn = conn
         self._block = block
-        self._on_commit = on_commit
 
     async def __aenter__(self) -> bool:
         library, conn = unwrapped(self._conn) if is_async(self._conn) else (None, self._conn)
-        own = _transaction(library, conn, self._on_commit, block=self._block)
+        own = _transaction(library, conn, block=self._block)
         async with AsyncExitStack() as stack:
             if own is not None:
                 await stack.enter_async_context(own)
-            elif self._block and (joined := _joined_block(library, conn, self._on_commit)):
+            elif self._block and (joined := _joined_block(library, conn)):
                 await stack.enter_async_context(joined)
             if library == "sqlalchemy":
                 await conn.run_sync(_refuse_autocommit)
@@ -75,10 +70,10 @@ class _Atomic:
 
 
 @contextmanager
-def atomic_sync(conn: Any, *, block: bool = False, on_commit: Callable[[], None] = lambda: None) -> Iterator[bool]:
+def atomic_sync(conn: Any, *, block: bool = False) -> Iterator[bool]:
     """The synchronous version of `atomic`."""
     library, conn = unwrapped(conn) if is_sync(conn) else (None, conn)
-    own = _transaction(library, conn, on_commit, block=block)
+    own = _transaction(library, conn, block=block)
     # This error is psycopg2's only sign that the caller is already inside `with conn`.
     entered_before = conn.ProgrammingError if library == "psycopg2" else ()
     with ExitStack() as stack:
@@ -87,7 +82,7 @@ def atomic_sync(conn: Any, *, block: bool = False, on_commit: Callable[[], None]
                 stack.enter_context(own)
             except entered_before:
                 own = None
-        if block and own is None and (joined := _joined_block(library, conn, on_commit)):
+        if block and own is None and (joined := _joined_block(library, conn)):
             stack.enter_context(joined)
         if library == "sqlalchemy":
             _refuse_autocommit(conn)
@@ -114,7 +109,7 @@ def is_in_transaction(conn: Any) -> bool:
             case ("asyncpg" | "rota", _):
                 return bool(conn.is_in_transaction())
             case ("psycopg" | "psycopg2", _):
-                return bool(conn.info.transaction_status == _PSYCOPG_IN_TRANSACTION)
+                return bool(conn.info.transaction_status == PSYCOPG_IN_TRANSACTION)
             case ("sqlalchemy", _):
                 return bool(conn.in_transaction())
             case ("django", _):
@@ -122,7 +117,7 @@ def is_in_transaction(conn: Any) -> bool:
     return False
 
 
-def _transaction(library: str | None, conn: Any, on_commit: Callable[[], None], *, block: bool) -> Any:
+def _transaction(library: str | None, conn: Any, *, block: bool) -> Any:
     """Returns a transaction to enter, or None if the caller's transaction applies."""
     match library:
         case "asyncpg" | "rota" if not conn.is_in_transaction():
@@ -131,22 +126,22 @@ def _transaction(library: str | None, conn: Any, on_commit: Callable[[], None], 
             # A psycopg2 connection is its own context manager. Since psycopg2 2.9, that also works in autocommit.
             return conn.transaction() if library == "psycopg" else conn
         case "sqlalchemy" if block and not conn.in_transaction():
-            return SqlAlchemyBlock(conn, on_commit, owns=True)
+            return SqlAlchemyBlock(conn, owns=True)
         case "django" if not conn.in_atomic_block and conn.get_autocommit():
             return importlib.import_module("django.db.transaction").atomic(using=conn.alias)
         case _:
             return None
 
 
-def _joined_block(library: str | None, conn: Any, on_commit: Callable[[], None]) -> Any:
+def _joined_block(library: str | None, conn: Any) -> Any:
     """Returns the context manager for a block in the caller's transaction, or None if it needs none."""
     if library == "django" and not conn.in_atomic_block:
         library, conn = unwrapped(conn.connection)
     match library:
         case "sqlalchemy":
-            return SqlAlchemyBlock(conn, on_commit, owns=False)
+            return SqlAlchemyBlock(conn, owns=False)
         case "psycopg" | "psycopg2" if not conn.autocommit and conn.info.transaction_status != _PSYCOPG_FAILED:
-            return PsycopgBlock(conn, on_commit)
+            return PsycopgBlock(conn)
         case _:
             return None
 

@@ -3,7 +3,6 @@
 import threading
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager
-from functools import partial
 from typing import Any, Final, Unpack
 
 import msgspec
@@ -19,7 +18,6 @@ from rota.io.logs.records import CURRENT_JOB
 from rota.model.ids import JobId
 from rota.queue.arguments.metadata import sent_metadata
 from rota.queue.arguments.mistakes import Mistake
-from rota.queue.client.io import early_commits
 from rota.queue.job import ClaimedJob, NewJob
 from rota.queue.new_job import (
     JobOptions,
@@ -315,8 +313,7 @@ class Context(StepCalls):
         """
         if self._host.steps is not None:
             self._host.steps.check_outside_step("finish_with")
-        warn = partial(self._host.warn, self.job, Mistake.EARLY_COMMIT, early_commits.ADVICE, None)
-        return FinishWith(conn, lease=self.job.lease, host=self._host, result=result, on_commit=warn)
+        return FinishWith(conn, lease=self.job.lease, host=self._host, result=result)
 
     @property
     def log(self) -> JobLogger:

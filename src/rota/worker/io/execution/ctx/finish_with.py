@@ -101,16 +101,13 @@ class FinishWith:
         result: The job's result. It may be set inside the block.
     """
 
-    __slots__ = ("_block", "_conn", "_host", "_is_pending", "_lease", "_on_commit", "result")
+    __slots__ = ("_block", "_conn", "_host", "_is_pending", "_lease", "result")
 
-    def __init__(
-        self, conn: Any, *, lease: Lease, host: FinishHost, result: Any, on_commit: Callable[[], None] = lambda: None
-    ) -> None:
+    def __init__(self, conn: Any, *, lease: Lease, host: FinishHost, result: Any) -> None:
         self.result = result
         self._conn = conn
         self._lease = lease
         self._host = host
-        self._on_commit = on_commit
         self._block: Any = None
         self._is_pending = False
 
@@ -132,7 +129,7 @@ class FinishWith:
     @asynccontextmanager
     async def _written_after(self) -> AsyncIterator[None]:
         committed = False
-        async with atomic(self._conn, block=True, on_commit=self._on_commit) as owns_transaction:
+        async with atomic(self._conn, block=True) as owns_transaction:
             yield
             with without_retry_if_ended():
                 await self._write()
@@ -193,7 +190,7 @@ class FinishWith:
     @contextmanager
     def _written_after_sync(self) -> Iterator[None]:
         committed = False
-        with atomic_sync(self._conn, block=True, on_commit=self._on_commit) as owns_transaction:
+        with atomic_sync(self._conn, block=True) as owns_transaction:
             yield
             with without_retry_if_ended():
                 self.write()
