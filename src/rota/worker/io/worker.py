@@ -565,11 +565,7 @@ class Worker:
         await self._database.start()
         heartbeat = self._make_heartbeat()
         try:
-            register = partial(self._registration.start, self._database, self._facts())
-            if not await self._health.wait(register, self._stopping):
-                return
-            self._poll_loop.polled_at = lease_clock()
-            # Start this early, so that the watchdog process starts up while we wait for the database and does not
+            # Start this first, so that the watchdog process starts up while we wait for the database and does not
             # compete with the first jobs.
             heartbeat.start()
             # The renewal connection opens before the pool grows, in case the database has few connections left.
@@ -580,6 +576,9 @@ class Worker:
             if self._options.ends_process:
                 # In a dedicated process, garbage collections can skip the objects created at import time.
                 gc_tuning.settle()
+            register = partial(self._registration.start, self._database, self._facts())
+            if not await self._health.wait(register, self._stopping):
+                return
             waits = WaitReporter(
                 lease_of=self._executor.lease_of, report=partial(self._store.report_waits, self.holder)
             )
