@@ -67,6 +67,7 @@ lazy from rota.queue.client.io.batches import Batch
 lazy from rota.queue.client.io.callers_database import CallersDatabase
 lazy from rota.queue.client.io.database_client import DatabaseClient
 lazy from rota.queue.client.io.joining_backend import JoiningBackend
+lazy from rota.queue.client.io.named_backend import NamedBackend
 lazy from rota.queue.client.io.results import not_found
 lazy from rota.queue.client.io.routing import Router
 lazy from rota.queue.client.io.streams import NextItems, read_stream, read_stream_sync
@@ -185,6 +186,7 @@ class App(Declarations):
             of_tenant=lambda t: self._at_home(t).webhooks,
             replays=self._event_replays,
             is_in_memory=lambda: self._is_in_memory,
+            checker=self._checker,
         )
 
     # Commands on exec servers
@@ -412,8 +414,8 @@ class App(Declarations):
     def tenant_database[Lookup: Callable[[str], str]](self, function: Lookup) -> Lookup:
         """Registers the function that returns the name of a tenant's database. Use it as a decorator.
 
-        A call with `tenant` and without `conn` then goes to that database. The function is called for each such call,
-        in the caller's thread, so it should not block. Registering another function replaces it.
+        A call with `tenant` then goes to that database, and its `conn` must lead there. The function is called for each
+        such call, in the caller's thread, so it should not block. Registering another function replaces it.
 
         Raises:
             SettingsError: The argument is not a plain function.
@@ -423,14 +425,20 @@ class App(Declarations):
         self._router.database_of = function
         return function
 
-    def _joined(self, conn: Any, *, blocking: bool = False) -> CallersDatabase | None:
+    def _checker(self, tenant: str | None) -> NamedBackend | None:
+        """Returns what checks the `conn` of a call about this tenant, or None if it may lead to any database."""
+        return None if self._replacement is not None else self._router.checker(self._router.name_on_conn([tenant]))
+
+    def _joined(self, conn: Any, *, blocking: bool = False, tenant: str | None = None) -> CallersDatabase | None:
         """Returns the database for a call with `conn`. It is None without one, and for the in-memory queue."""
         if conn is None or self._replacement is not None:
             return None
         # `app.sync` passes its own to the coroutines.
-        if isinstance(conn, CallersDatabase):
-            return conn
-        return CallersDatabase(conn, schema=self.settings.schema, blocking=blocking)
+        joined = conn
+        if not isinstance(joined, CallersDatabase):
+            joined = CallersDatabase(conn, schema=self.settings.schema, blocking=blocking)
+        joined.checker = self._checker(tenant)
+        return joined
 
     def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T:
         """Runs a method for `app.sync`. In a transaction, it runs in this thread, which owns the connection."""
@@ -497,7 +505,7 @@ class App(Declarations):
     def on(self, name: str) -> App:
         """Returns this program on one of several databases: `await app.on("eu").enqueue(...)`.
 
-        It has the app's tasks, hooks and methods, and all its calls without `conn` go to that database. If the app's
+        It has the app's tasks, hooks and methods, and all its calls go to that database, as must a `conn`. If the app's
         only database has no name, as in development, every name leads to it. See docs/operations/several-databases.md.
 
         Args:
@@ -1139,7 +1147,9 @@ class _OnDatabase(App):
     include = _of_app("include")
 
     def __init__(self, app: App, name: str) -> None:
-        vars(self).update(_app=app, _name=name, webhooks=app.webhooks._on(self._database, self._event_replays))
+        vars(self).update(
+            _app=app, _name=name, webhooks=app.webhooks._on(self._database, self._event_replays, self._checker)
+        )
         vars(self).update(sync=SyncApp(self))
 
     def __getattr__(self, name: str) -> Any:
@@ -1179,6 +1189,9 @@ class _OnDatabase(App):
 
     def _at_home(self, tenant: str | None) -> App:
         return self
+
+    def _checker(self, tenant: str | None) -> NamedBackend | None:
+        return None if self._replacement is not None else self._router.checker(self._router.resolve(self._name))
 
     def _declared(self, function: Callable[..., Any]) -> None:
         self._app._declared(function)

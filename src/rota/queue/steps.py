@@ -30,6 +30,8 @@ LOST_WRITE: Final = "LostWrite"
 """The error class of a step that is done, although its changes were rolled back. A replay fails there."""
 ROLLED_BACK: Final = "Its changes were rolled back with a transaction of the handler"
 """The error of such a step."""
+NOT_IN_DUMP: Final = "Its changes may be missing from the restored dump"
+"""Its error if the outcome of its transaction is unknown."""
 TIMEOUT_NAME: Final = re.compile(r" \(asyncio timeout( \d+)?\)$")
 """Ends the name of a sleep that stands for an `asyncio` timeout. Waking all sleeps leaves it out."""
 NEVER: Final = datetime(9999, 1, 1, tzinfo=UTC)

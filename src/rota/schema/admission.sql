@@ -20,9 +20,11 @@ CREATE FUNCTION :"schema".key_cursor(of_key text, of_type text, at timestamptz) 
     WHERE h.server_start = pg_postmaster_start_time() LIMIT 1
 $$;
 
--- The ranges of transaction ids whose changes a cursor has not seen.
-CREATE FUNCTION :"schema".unseen_xacts(c :"schema".key_holds) RETURNS TABLE (low xid8, high xid8) LANGUAGE sql IMMUTABLE AS $$
-    SELECT * FROM unnest(c.open_xacts || c.next_xact, c.open_xacts || '9223372036854775807'::xid8)
+-- The ranges of transaction ids whose changes a cursor has not seen. They end at the present, because the jobs of a
+-- restored dump may have later ids, and every scan would read those.
+CREATE FUNCTION :"schema".unseen_xacts(c :"schema".key_holds) RETURNS TABLE (low xid8, high xid8) LANGUAGE sql STABLE AS $$
+    SELECT * FROM unnest(c.open_xacts || c.next_xact,
+                         c.open_xacts || greatest(pg_snapshot_xmax(pg_current_snapshot()), pg_current_xact_id_if_assigned()))
 $$;
 
 -- An id that no open job of this order key is below, or null if the key has no cursor.

@@ -204,3 +204,4 @@ GRANT EXECUTE ON FUNCTION :"schema".delete_leftovers, :"schema".delete_leftovers
 GRANT EXECUTE ON FUNCTION :"schema".served_spans, :"schema".due_priorities, :"schema".cursor_time TO PUBLIC;
 GRANT EXECUTE ON FUNCTION :"schema".is_claimable, :"schema".refill_slots, :"schema".add_turns, :"schema".is_new_value,
     :"schema".has_new_value, :"schema".is_left_to_new_worker TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".xact_origin TO PUBLIC;

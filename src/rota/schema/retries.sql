@@ -80,7 +80,8 @@ BEGIN
 
     FOR planned IN
         SELECT * FROM jsonb_to_recordset(plans) AS p(id uuid, state text, epoch bigint, steps jsonb, clears_progress boolean,
-                                                     run_after timestamptz, expires_at timestamptz, expires_s double precision)
+                                                     run_after timestamptz, expires_at timestamptz, expires_s double precision,
+                                                     keeps_steps boolean)
         ORDER BY p.id
     LOOP
         IF planned.state = 'queued' THEN
@@ -101,6 +102,11 @@ BEGIN
         END IF;
         IF planned.clears_progress THEN
             UPDATE :"schema".open_jobs AS j SET progress = j.again_progress WHERE j.id = planned.id;
+        END IF;
+        IF planned.keeps_steps THEN
+            -- The operator has found the changes that a restored dump might have lacked: see check_transactions.sql.
+            UPDATE :"schema".steps AS s SET xact_id = NULL, error_class = NULL, error = NULL
+            WHERE s.job_id = planned.id AND s.xact_id IS NOT NULL AND s.error_class = 'LostWrite';
         END IF;
         IF planned.steps IS NOT NULL THEN
             SELECT j.run_after INTO due FROM :"schema".open_jobs AS j WHERE j.id = planned.id;

@@ -34,6 +34,7 @@ CREATE TABLE :"schema".steps (
     raises          boolean     NOT NULL DEFAULT false,  -- the join was begun with check, which a call without it follows
     rivals          text[],  -- the steps whose end cancels this wait
     closed_epoch    bigint,  -- the run that has cancelled this wait. Unlike `abandoned`, it does not bind a later run.
+    xact_origin     text,  -- where xact_id is valid: see the function xact_origin
     CONSTRAINT steps_pkey PRIMARY KEY (job_id, name)
 ) WITH (fillfactor = 90, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 20000);
 -- The receives that a message can wake.
@@ -438,14 +439,27 @@ BEGIN
 END
 $$;
 
--- Returns 'committed', 'aborted' or 'in progress'. A transaction that the server does not know, because it is too old
--- or the database was restored elsewhere, counts as committed.
+-- Identifies the history to which transaction ids belong. A restart, a failover and a physical backup keep the value. A
+-- restored dump changes it, also on the same server, where a transaction may have committed after the dump had begun.
+CREATE FUNCTION :"schema".xact_origin()
+RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    steps oid := to_regclass(quote_ident(:'schema') || '.steps');
+BEGIN
+    RETURN (SELECT c.system_identifier FROM pg_catalog.pg_control_system() AS c) || '/' || steps;
+EXCEPTION WHEN insufficient_privilege THEN
+    RETURN NULL;
+END
+$$;
+
+-- Returns 'committed', 'aborted', 'in progress', or 'unknown' for an id that this server has not assigned yet. A
+-- transaction that is too old counts as committed.
 CREATE FUNCTION :"schema".xact_status(xact_id xid8)
 RETURNS text LANGUAGE plpgsql STRICT AS $$
 BEGIN
     RETURN coalesce(pg_xact_status(xact_id), 'committed');
 EXCEPTION WHEN invalid_parameter_value THEN
-    RETURN 'committed';
+    RETURN 'unknown';
 END
 $$;
 
@@ -464,7 +478,7 @@ RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM :"schema".steps AS s
                    WHERE s.job_id = of_job AND s.epoch = of_epoch AND (s.state <> 'waiting' OR s.type <> 'step')
-                     AND (s.xact_id IS NULL OR :"schema".xact_status(s.xact_id) = 'committed'));
+                     AND (s.xact_id IS NULL OR :step_xact_status(s) = 'committed'));
 END
 $$;
 

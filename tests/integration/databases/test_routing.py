@@ -223,7 +223,7 @@ async def test_the_in_memory_queue_stands_in_for_all_databases(databases):
 
     @app.task
     async def mail():
-        await app.on("us").webhooks.emit("mail.sent")
+        await app.on("us").webhooks.emit("mail.sent", tenant=rota.NO_TENANT)
 
     with testing.in_memory(app) as queue:
         await mail.using(database="eu").aenqueue()

@@ -257,12 +257,17 @@ def test_sanitize_knows_every_table(migrated_dsn, psql):
     assert KEPT < set(migrate.table_names()) == set(tables) - {"migrations"}
 
 
-@pytest.mark.soak
-async def test_a_step_whose_changes_are_missing_from_a_dump_does_not_count_as_done(
-    any_migrated_dsn, any_dsn, server, tmp_path, psql
+@pytest.mark.ci
+@pytest.mark.parametrize("is_committed", [False, True])
+async def test_a_step_whose_changes_may_be_missing_from_a_dump_does_not_count_as_done(
+    any_migrated_dsn, any_dsn, server, tmp_path, psql, *, is_committed
 ):
     original, restored = any_migrated_dsn, any_dsn
     psql(original, "CREATE TABLE ledger (cents integer)")
+
+    async def dump():
+        copy = 'pg_dump "$OLD" | psql -v ON_ERROR_STOP=1 "$NEW"'
+        await asyncio.to_thread(shell, copy, server, tmp_path, OLD=original, NEW=restored)
 
     @asynccontextmanager
     async def app_on(dsn):
@@ -272,9 +277,10 @@ async def test_a_step_whose_changes_are_missing_from_a_dump_does_not_count_as_do
         async def pay(ctx):
             async with ctx.connection() as conn, conn.transaction():
                 await ctx.step("book", lambda: conn.execute("INSERT INTO ledger VALUES (1)"))
-                if dsn == original:
-                    copy = 'pg_dump "$OLD" | psql -v ON_ERROR_STOP=1 "$NEW"'
-                    await asyncio.to_thread(shell, copy, server, tmp_path, OLD=original, NEW=restored)
+                if dsn == original and not is_committed:
+                    await dump()
+            if dsn == original and is_committed:
+                await dump()
 
         async with app:
             yield app
@@ -287,11 +293,13 @@ async def test_a_step_whose_changes_are_missing_from_a_dump_does_not_count_as_do
     # In place of the wait for the lease to expire.
     psql(restored, "UPDATE rota.open_jobs SET state = 'queued', leased_by = NULL, lease_until = NULL")
 
-    listed = psql(restored, blocks_of(PAGE, heading="## Backups")[0].text)
-
     async with app_on(restored) as app:
         await drain(app)
-        assert psql(restored, outcome) == "failed|0" and listed == f"{job.id}|book"
-        await (await app._store()).retry(job.id, from_step="book")
+        assert psql(restored, outcome) == f"failed|{int(is_committed)}"
+        await app.jobs.retry(ids=[job.id])
+        await drain(app)
+        with pytest.raises(rota.JobFailed, match="Step 'book' wrote in a transaction whose outcome the restored dump"):
+            await app.result(job, timeout_s=0)
+        await app.jobs.retry(ids=[job.id], **{"keep_steps": True} if is_committed else {"from_step": "book"})
         await drain(app)
     assert psql(restored, outcome) == "done|1"

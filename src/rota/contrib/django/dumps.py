@@ -90,7 +90,9 @@ def dump_sql(connection: Any, *, fields: Container[str]) -> str:
         'job', coalesce({own}), 'related', jsonb_build_object({related}),
         'batch_jobs', (SELECT jsonb_object_agg(b.id, (SELECT count(*) FROM {job} AS r WHERE r.batch_id = b.id))
                        FROM {schema}.batches AS b WHERE b.ended_at IS NULL) -> {job}.batch_id::text,
-        'uncommitted', (SELECT bool_or({schema}.xact_status(r.xact_id) <> 'committed') FROM {schema}.steps AS r
+        'uncommitted', (SELECT bool_or({schema}.xact_status(r.xact_id) <> 'committed'
+                                       OR (r.xact_origin <> {schema}.xact_origin()) IS TRUE)
+                        FROM {schema}.steps AS r
                         WHERE r.job_id = {job}.id AND r.xact_id IS NOT NULL)))::text"""  # noqa: S608
 
 

@@ -135,6 +135,10 @@
     t.owners, t.disabled_reason, t.header_names, t.rate_per_second,
     CASE WHEN t.disabled_at IS NULL THEN t.backoff_until END AS backoff_until
 
+-- The xact_status of the transaction in which a step has written. It is unknown in a restored dump.
+:step_xact_status(step) =
+    CASE WHEN {step}.xact_origin <> :"schema".xact_origin() THEN 'unknown' ELSE :"schema".xact_status({step}.xact_id) END
+
 -- Whether the run of a leased job has made progress, if the job has earlier tries or crashes for that to reset.
 :progress_resets(job) =
     CASE WHEN {job}.tries > 1 OR {job}.crashes IS NOT NULL THEN :"schema".has_progressed({job}.id, {job}.lease_epoch)

@@ -107,7 +107,7 @@ class RetryChanges(Struct, frozen=True, omit_defaults=True):
 
     An ended job is queued with new tries, and a queued job's backoff ends. The job is due at once and has no deadline,
     unless `run_after` is given with the deadline that it keeps. Cleared progress returns to its value at the last
-    `rota.Again`, if any.
+    `rota.Again`, if any. With `keeps_steps`, the steps whose changes a restored dump may lack count as done again.
     """
 
     id: JobId
@@ -118,6 +118,7 @@ class RetryChanges(Struct, frozen=True, omit_defaults=True):
     run_after: datetime | None = None
     expires_at: datetime | None = None
     expires_s: float | None = None
+    keeps_steps: bool = False
 
 
 class RetryPlan(Struct, frozen=True, kw_only=True):
@@ -245,6 +246,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         job.epoch,
         steps=None if steps == StepChanges() else steps,
         clears_progress=_clears_progress(job, clears_from),
+        keeps_steps=is_named and choice.keep_steps and not choice.clears,
     )
     if job.ended_with_dependency:
         changes = structs.replace(changes, run_after=job.run_after)

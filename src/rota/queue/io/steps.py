@@ -21,6 +21,7 @@ from rota.queue.payloads.noted import with_its_notes
 from rota.queue.steps import (
     LOST_WRITE,
     NEVER,
+    NOT_IN_DUMP,
     ROLLED_BACK,
     Begin,
     Close,
@@ -313,7 +314,14 @@ class SqlSteps:
     async def check_transactions(self, lease: Lease, rolled_back: Sequence[str]) -> Uncommitted:
         """Marks the named steps, and those that wrote in a transaction which has been aborted since."""
         rows = await self._sql.fetch(
-            "check_transactions.sql", lease.job_id, lease.epoch, self._holder, rolled_back, ROLLED_BACK, LOST_WRITE
+            "check_transactions.sql",
+            lease.job_id,
+            lease.epoch,
+            self._holder,
+            rolled_back,
+            ROLLED_BACK,
+            LOST_WRITE,
+            NOT_IN_DUMP,
         )
         return Uncommitted(
             [name for name, status in rows if status == "aborted"],

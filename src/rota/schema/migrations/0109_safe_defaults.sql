@@ -32,3 +32,5 @@ CREATE UNLOGGED TABLE :"schema".pending_holds (
     for_s  double precision NOT NULL,
     job_id uuid
 );
+
+ALTER TABLE :"schema".steps ADD COLUMN xact_origin text;

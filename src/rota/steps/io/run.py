@@ -31,6 +31,7 @@ from rota.queue.steps import (
     CANCELLED,
     FAILED,
     LOST_WRITE,
+    NOT_IN_DUMP,
     STEP,
     WAITING,
     Begin,
@@ -67,7 +68,7 @@ from rota.steps.io.services import StepServices
 from rota.steps.io.signal_races import Check, SignalRaces
 from rota.steps.io.step_try import CURRENT_STEP, CurrentStep, StepCall, StepTry, run_on_new_loop
 from rota.steps.io.threads import StepThreads
-from rota.steps.io.transactions import lost_write
+from rota.steps.io.transactions import lost_write, unknown_write
 from rota.steps.joins import check_tasks, join_results, join_timed_out
 from rota.steps.markers import Marker
 from rota.steps.raised import checked_raises, restore_raised
@@ -282,7 +283,7 @@ class StepRun:
                 raise raised.with_traceback(None if error is None else error.__traceback__)
             raise step_failed(step) from error
         if step.error_class == LOST_WRITE:
-            raise lost_write(name)
+            raise unknown_write(name) if step.error == NOT_IN_DUMP else lost_write(name)
         if replayed:
             return replayed[0]
         return result_of(step, signature) if step.notes else decode_result(name, step.result, signature.decode)

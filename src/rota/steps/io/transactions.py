@@ -47,6 +47,15 @@ def lost_write(name: str, when: str = "in an earlier run") -> StepError:
     )
 
 
+def unknown_write(name: str) -> StepError:
+    """Returns the error for a step whose changes a restored dump may or may not have."""
+    return StepError(
+        f"Step {name!r} wrote in a transaction whose outcome the restored dump does not show. Look for its changes in "
+        f"your tables. If they are there, run `{ROTA} jobs retry ID --keep-steps`, and otherwise "
+        f"`{ROTA} jobs retry ID --from-step NAME`."
+    )
+
+
 def _left_open(name: str, by: str) -> StepError:
     return StepError(
         f"Step {name!r} wrote in a transaction that {by} has left open, so its changes may be lost. "

@@ -41,7 +41,7 @@ class _App(Protocol):
     _replacement: Backend | None
 
     def _at_home(self, tenant: str | None) -> _App: ...
-    def _joined(self, conn: Any) -> Database | None: ...
+    def _joined(self, conn: Any, *, tenant: str | None) -> Database | None: ...
     def _wait_for[T](self, method: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **options: Any) -> T: ...
     async def _database(self) -> Database: ...
 
@@ -186,7 +186,8 @@ class Jobs:
         if self._app._replacement is not None:
             yield cast(_MemoryBackend, self._app._replacement).job_source
             return
-        database = self._app._joined(conn) or await self._app._at_home(conditions.wanted.tenant or None)._database()
+        tenant = conditions.wanted.tenant or None
+        database = self._app._joined(conn, tenant=tenant) or await self._app._at_home(tenant)._database()
         async with database.transaction() if database.is_callers else nullcontext():
             yield DatabaseJobSource(database)
 

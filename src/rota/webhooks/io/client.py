@@ -33,6 +33,7 @@ from rota.webhooks.records import (
 )
 from rota.worker.io.execution.current import tenant_or_inherited
 lazy from rota.queue.client.io import adapters
+lazy from rota.queue.client.io.named_backend import NamedBackend
 lazy from rota.queue.monitor.webhook_health import COUNT_MAX
 lazy from rota.webhooks.addresses import AddressRule
 
@@ -82,9 +83,11 @@ class Webhooks:
         of_tenant: Callable[[str | None], Webhooks] | None = None,
         replays: Callable[[], Replays | None] = lambda: None,
         is_in_memory: Callable[[], bool] = lambda: False,
+        checker: Callable[[str | None], NamedBackend | None] = lambda _: None,
     ) -> None:
         self._in_memory = is_in_memory
         self._replays = replays
+        self._checker = checker
         self._database = database
         self._settings = settings
         self._of_tenant = of_tenant or (lambda _: self)
@@ -95,9 +98,14 @@ class Webhooks:
     def _is_in_memory(self) -> bool:
         return self._recorder._in_memory()
 
-    def _on(self, database: Callable[[], Awaitable[Database]], replays: Callable[[], Replays | None]) -> Webhooks:
+    def _on(
+        self,
+        database: Callable[[], Awaitable[Database]],
+        replays: Callable[[], Replays | None],
+        checker: Callable[[str | None], NamedBackend | None],
+    ) -> Webhooks:
         """Returns a client for one of several databases. `_record_events` applies to both."""
-        other = Webhooks(database, self._settings, replays=replays)
+        other = Webhooks(database, self._settings, replays=replays, checker=checker)
         other._recorder = self._recorder
         return other
 
@@ -126,6 +134,8 @@ class Webhooks:
             conn: Your own connection, as for `app.enqueue`. The event is sent only if its transaction commits.
         """
         event = _event(type, data, tenant)
+        if adapters.is_async(conn) and (checker := self._checker(tenant)):
+            await checker.check(conn)
         home = self._of_tenant(tenant or None) if conn is None else self
         if (replays := home._replays()) is None:
             return _emitted(await home._emit(event, conn=conn))
@@ -521,6 +531,8 @@ class SyncWebhooks:
         """Emits an event. `conn` may be a psycopg, SQLAlchemy or Django connection. See `Webhooks.emit`."""
         # The data is encoded in the caller's thread, because encoding a lazy object may query the caller's database.
         event = _event(type, data, tenant)
+        if adapters.is_sync(conn) and (checker := self._webhooks._checker(tenant)):
+            checker.check_sync(conn)
         home = self._webhooks._of_tenant(tenant or None) if conn is None else self._webhooks
         if (replays := home._replays()) is None:
             return _emitted(self._emit(home, event, conn))

@@ -15,6 +15,7 @@ from rota.errors import EnqueueError
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection, Database, Target
 from rota.queue.client.io import adapters
 from rota.queue.client.io.backend import DatabaseBackend
+from rota.queue.client.io.named_backend import NamedBackend
 from rota.queue.client.io.transactions import atomic, atomic_sync, unwrapped
 
 _ID_COLUMNS: Final = frozenset(
@@ -49,6 +50,9 @@ class CallersDatabase(Database):
         schema: The schema that holds Rota's tables.
         blocking: Whether the call is one of `app.sync`.
 
+    Attributes:
+        checker: Checks before the first statement that the connection leads to its database.
+
     Raises:
         EnqueueError: The connection does not fit `blocking`.
     """
@@ -63,10 +67,14 @@ class CallersDatabase(Database):
         super().__init__(Target("", schema=schema))
         _, self._conn = unwrapped(conn)
         self._blocking = blocking
+        self.checker: NamedBackend | None = None
         self._is_in_block = False
 
     async def fetch(self, text: str, *args: Any, conn: Connection | None = None) -> list[Any]:
         """Runs one statement, and returns its rows with the types that Rota's own connections return."""
+        checker, self.checker = self.checker, None
+        if checker is not None:
+            await checker.check(self._conn)
         values = [_parameter(value) for value in args]
         if self._blocking:
             rows = adapters.fetch_on_sync(self._conn, text, values, schema=self.target.schema, with_zones=True)

@@ -9,6 +9,7 @@ from rota.io.postgres.database import Database, Target
 from rota.io.postgres.shortage import StartWait
 from rota.queue.client.io import joining
 from rota.queue.client.io.backend import DatabaseBackend
+from rota.queue.client.io.named_backend import NamedBackend
 from rota.queue.client.io.results import Decode
 from rota.settings import Settings, path_of
 from rota.settings.databases import EMBEDDED
@@ -33,7 +34,8 @@ class DatabaseClient:
         self._settings = settings
         self._pools = LoopLocal(lambda: Database(self.target(), size=settings().pool_size, start_wait=start_wait))
         self._embedded: EmbeddedPostgres | None = None
-        self.backend = DatabaseBackend(self.pool, target=self.target, schema=lambda: settings().schema, decode=decode)
+        backend = DatabaseBackend if name is None else NamedBackend
+        self.backend = backend(self.pool, target=self.target, schema=lambda: settings().schema, decode=decode)
 
     def target(self) -> Target:
         """Returns the database's address, and starts it if it is embedded."""

@@ -14,9 +14,11 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres import served
 from rota.io.postgres.shortage import StartWait
 from rota.model.ids import BatchId, JobId
+from rota.queue import outcomes
 from rota.queue.client.io import joining
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
+from rota.queue.client.io.named_backend import NamedBackend
 from rota.queue.client.io.results import Decode
 from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, FoundJob, NewJob
 from rota.settings import Settings
@@ -37,6 +39,15 @@ OTHERS_WAIT_S: Final = 0.25
 log: Final = get_logger("rota.databases")
 
 
+def _only[Name: str | None](names: set[Name]) -> Name:
+    if len(names) > 1:
+        raise EnqueueError(
+            f"These jobs belong to several databases ({', '.join(sorted(map(str, names)))}), so they cannot be "
+            "added atomically. Enqueue the jobs of each database in a call of their own."
+        )
+    return names.pop()
+
+
 class Router:
     """A `Backend` over the databases of an app.
 
@@ -46,8 +57,8 @@ class Router:
         start_wait: Lets a job wait while a server is at its connection limit.
 
     Attributes:
-        unnamed: The client for the setting `dsn`. It also runs statements on a caller's connection, which needs only
-            the name of the schema.
+        unnamed: The client for the setting `dsn`. It also runs statements on a caller's connection that may lead to
+            any database, which needs only the name of the schema.
         database_of: The application's function from a tenant to the name of its database, if it has one.
     """
 
@@ -132,15 +143,32 @@ class Router:
     def name_for_all(self, jobs: Iterable[NewJob]) -> str | None:
         """Like `name_for`, for jobs that are added together. Raises `EnqueueError` if their databases differ."""
         names = {self.name_for(tenant) for tenant in {job.tenant for job in jobs} or {None}}
-        if len(names) > 1:
-            raise EnqueueError(
-                f"These jobs belong to several databases ({', '.join(sorted(map(str, names)))}), so they cannot be "
-                "added atomically. Enqueue the jobs of each database in a call of their own."
-            )
-        return names.pop()
+        return _only(names)
+
+    def name_on_conn(self, tenants: Iterable[str | None]) -> str | None:
+        """Returns the database to which the `conn` of a call about these tenants must lead, or None for any."""
+        if self.database_of is None:
+            return None
+        running, names = outcomes.CONTEXT.get(), set()
+        for tenant in set(tenants):
+            try:
+                home = self.home_of(tenant or None)
+            except Exception:  # noqa: S112 - the caller's transaction may be creating this tenant
+                continue
+            # The jobs of a tenant that is moving finish where they are.
+            is_moving = running is not None and running.job.tenant == tenant and home != self.default()
+            if home is not None and not is_moving:
+                names.add(home)
+        return _only(names) if names else None
+
+    def checker(self, name: str | None) -> NamedBackend | None:
+        """Returns the backend that checks whether a `conn` leads to this database, if it has a name."""
+        backend = self.client(name).backend
+        return backend if isinstance(backend, NamedBackend) else None
 
     def _backend_for(self, jobs: Iterable[NewJob], conn: Any) -> DatabaseBackend:
-        return self.client(None if conn is not None else self.name_for_all(jobs)).backend
+        name = self.name_for_all(jobs) if conn is None else self.name_on_conn(job.tenant for job in jobs)
+        return self.client(name).backend
 
     def _batch_backend(self, jobs: Sequence[NewJob], then: NewJob | None, conn: Any) -> DatabaseBackend:
         # A follow-up without a tenant of its own stays with its batch.
@@ -149,7 +177,8 @@ class Router:
         )
 
     def _schedule_backend(self, request: ScheduleRequest, conn: Any) -> DatabaseBackend:
-        return self.client(None if conn is not None else self.name_for(request.tenant or None)).backend
+        name = self.name_for(request.tenant or None) if conn is None else self.name_on_conn([request.tenant])
+        return self.client(name).backend
 
     # Finding a job
 

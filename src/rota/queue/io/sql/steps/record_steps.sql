@@ -38,13 +38,13 @@ WITH held AS MATERIALIZED (
 ), written AS (
     INSERT INTO :"schema".steps AS s
         (job_id, name, number, type, state, result, tries, error_class, error, epoch, started_at, ended_at, due_at,
-         turn, after_turn, xact_id, result_notes, missed_turn, end_reason)
+         turn, after_turn, xact_id, result_notes, missed_turn, end_reason, xact_origin)
     SELECT id, name, number, 'step',
            CASE WHEN error_class IS NULL THEN 'done' WHEN wait_s IS NULL THEN 'failed' ELSE 'waiting' END,
            result, tries, error_class, error, epoch, now - make_interval(secs => ran_s),
            CASE WHEN wait_s IS NULL THEN now END, now + make_interval(secs => wait_s),
            CASE WHEN wait_s IS NULL THEN turn END, after_turn, :"schema".local_xact_id(xact), notes, nullif(missed_turn, 0),
-           end_reason
+           end_reason, CASE WHEN xact IS NOT NULL THEN :"schema".xact_origin() END
     FROM held
     ON CONFLICT (job_id, name) DO UPDATE
     SET number = coalesce(s.number, excluded.number), type = 'step', state = excluded.state, result = excluded.result,
@@ -53,7 +53,8 @@ WITH held AS MATERIALIZED (
         started_at = coalesce(s.started_at, excluded.started_at), ended_at = excluded.ended_at, due_at = excluded.due_at,
         turn = CASE WHEN s.abandoned THEN s.turn ELSE excluded.turn END,
         after_turn = coalesce(s.after_turn, excluded.after_turn), xact_id = excluded.xact_id,
-        result_notes = excluded.result_notes, missed_turn = excluded.missed_turn, end_reason = excluded.end_reason
+        result_notes = excluded.result_notes, missed_turn = excluded.missed_turn, end_reason = excluded.end_reason,
+        xact_origin = excluded.xact_origin
     WHERE s.number IS NULL
        OR s.type = 'step' AND s.state = 'waiting'
           AND (excluded.state = 'done' OR excluded.tries > s.tries
