@@ -133,9 +133,9 @@ async def test_a_tenant_sees_nothing_of_other_tenants(queue):
     assert await groups(queue, acme, within_s=1.5) == []
     assert await groups(queue, tenant="acme") == [group]
 
-    shared = await fail(queue, FULL)
+    await fail(queue, FULL)
     reader = ErrorGroups(queue.inner.database, acme)
-    assert [job.id for job in (await reader.details(group.fingerprint)).jobs] == [shared, own]
+    assert [job.id for job in (await reader.details(group.fingerprint)).jobs] == [own]
     assert await reader.details(fingerprint("work", DENIED)) is None
 
 

@@ -95,7 +95,7 @@ async def test_tenant_sees_only_its_own_jobs_and_those_without_a_tenant(queue: Q
     }
     assert {(one.tenant, one.error) for one in await queries.failed(**as_tenant)} == {
         ("a", "of a"),
-        (None, "of None"),
+        (None, "Hidden, because the job has no tenant"),
     }
     assert await queries.ended(within_s=60, now=queue.now, **as_tenant) == [EndedCount("film", State.FAILED, 4)]
     as_other_tenant = {"viewer": Viewer.of_tenant("c")}

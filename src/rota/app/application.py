@@ -781,14 +781,14 @@ class App(Declarations):
         found = await backend.find(key_of(key), conn=None)
         if found is None:
             return None
-        return Enqueued(id_for_tenant(found, key, _running_tenant() if tenant is None else tenant), created=False)
+        return Enqueued(id_for_tenant(found, key, tenant_or_inherited(tenant)), created=False)
 
     async def _recipient(self, job: UUID | str | Enqueued | Dedupe, conn: Any) -> JobId:
         if not isinstance(job, Dedupe):
             return job_id_of(job)
         if (found := await self._sender.find(key_of(job), conn=conn)) is None:
             raise no_holder(job)
-        return id_for_tenant(found, job, _running_tenant())
+        return id_for_tenant(found, job, tenant_or_inherited())
 
     async def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's `ctx.sleep` early, so that the job continues now. A sleep that has not begun is not affected.
@@ -1124,11 +1124,6 @@ class App(Declarations):
         return new_worker(self, clients=self, ends_process=ends_process, metering=metering)
 
 
-def _running_tenant() -> str | None:
-    context = CURRENT.get()
-    return None if context is None else context.job.tenant
-
-
 def _of_app(name: str) -> Any:
     return property(lambda on_database: getattr(on_database._app, name))
 
@@ -1318,7 +1313,7 @@ class SyncApp:
             return job_id_of(job)
         if (found := self._app._sender.find_sync(key_of(job), conn=conn)) is None:
             raise no_holder(job)
-        return id_for_tenant(found, job, _running_tenant())
+        return id_for_tenant(found, job, tenant_or_inherited())
 
     def wake(self, job: UUID | str | Enqueued, name: str | None = None, *, conn: Any = None) -> bool:
         """Ends a job's sleep early. See `App.wake`."""

@@ -83,13 +83,12 @@ async def test_a_tenant_never_gets_the_traceback_of_a_job_without_a_tenant(site)
     await fail(site, shared)
     client = await site.client("viewer", tenant="acme")
     for path in (f"/errors/{GROUP}", f"/api/errors/{GROUP}"):
-        text = (await client.get(path)).text
-        assert GROUP in text and "rival" not in text
+        assert (await client.get(path)).status_code == 404
 
     own = await fail(site, tenant="acme")
     await fail(site, shared)
     details = (await client.get(f"/api/errors/{GROUP}")).json()
-    assert (details["traceback"], details["traceback_job_id"], len(details["jobs"])) == (TRACEBACK, str(own), 3)
+    assert (details["traceback"], details["traceback_job_id"], len(details["jobs"])) == (TRACEBACK, str(own), 1)
     assert (await (await site.client("viewer")).get(f"/api/errors/{GROUP}")).json()["traceback"] == shared.traceback
 
 

@@ -188,10 +188,11 @@ async def test_jobs_are_found_by_the_fingerprint_of_their_error(
             "SELECT j.id, j.tenant, e.fingerprint FROM rota.jobs AS j JOIN rota.job_errors AS e ON e.job_id = j.id "
             "WHERE j.kind = 'mail' AND j.state = 'failed' ORDER BY j.id DESC"
         ).fetchall()
-    expected = [job_id for job_id, own, _ in failed if tenant is None or own in (None, tenant)]
+    expected = [job_id for job_id, own, _ in failed if tenant is None or own == tenant]
     for states in ((), (State.FAILED,)):
         wanted = SearchFilter(fingerprint=failed[0][2], states=states)
-        assert await all_pages(JobSearch(filled, Viewer(tenant)), wanted, 7) == expected != []
+        assert await all_pages(JobSearch(filled, Viewer(tenant)), wanted, 7) == expected
+    assert bool(expected) is (tenant != "tiny"), "it has no such job, and those without a tenant hide their cause"
 
 
 @pytest.fixture

@@ -29,6 +29,7 @@ INHERITS = (
     | names("Webhooks", "add targets deliveries")
 )
 SKIPS_OTHER_TENANTS = names("Jobs", "list count retry cancel")
+REFUSES_OTHER_TENANTS = names("App", "find")
 REQUIRES_A_TENANT = names("Webhooks", "emit")
 NAMES_ITS_SUBJECT = names("App", "pause resume admin_jobs") | names(
     "Webhooks",
@@ -51,7 +52,7 @@ def test_every_call_that_can_name_a_tenant_has_a_rule():
         for name, method in inspect.getmembers(owner, inspect.isfunction)
         if not name.startswith("_") and {"tenant", "viewer"} & set(keywords(method))
     }
-    assert found == INHERITS | SKIPS_OTHER_TENANTS | REQUIRES_A_TENANT | NAMES_ITS_SUBJECT
+    assert found == INHERITS | SKIPS_OTHER_TENANTS | REFUSES_OTHER_TENANTS | REQUIRES_A_TENANT | NAMES_ITS_SUBJECT
 
 
 async def in_job(app, body, drain, tenant="acme"):

@@ -15,8 +15,8 @@ from rota.errors import EnqueueError
 from rota.io.postgres.database import LOCK_TIMEOUT_MS, Connection, Database, Target
 from rota.queue.client.io import adapters
 from rota.queue.client.io.backend import DatabaseBackend
-from rota.queue.client.io.named_backend import NamedBackend
 from rota.queue.client.io.transactions import atomic, atomic_sync, unwrapped
+lazy from rota.queue.client.io.named_backend import NamedBackend
 
 _ID_COLUMNS: Final = frozenset(
     {

@@ -9,12 +9,12 @@ from rota.io.postgres.database import Database, Target
 from rota.io.postgres.shortage import StartWait
 from rota.queue.client.io import joining
 from rota.queue.client.io.backend import DatabaseBackend
-from rota.queue.client.io.named_backend import NamedBackend
 from rota.queue.client.io.results import Decode
 from rota.settings import Settings, path_of
 from rota.settings.databases import EMBEDDED
 lazy from rota.io.postgres.embedded.server import EmbeddedPostgres
 lazy from rota.queue.client.io.callers_database import CallersDatabase
+lazy from rota.queue.client.io.named_backend import NamedBackend
 
 
 class DatabaseClient:

@@ -7,7 +7,7 @@ import copy
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
 from rota.io.logs.log import get_logger
@@ -18,13 +18,13 @@ from rota.queue import outcomes
 from rota.queue.client.io import joining
 from rota.queue.client.io.backend import READ_STREAM, DatabaseBackend, check_no_running_loop
 from rota.queue.client.io.database_client import DatabaseClient
-from rota.queue.client.io.named_backend import NamedBackend
 from rota.queue.client.io.results import Decode
 from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, FoundJob, NewJob
 from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
 lazy from rota.interfaces.commands import QueuePosition
 lazy from rota.io import sync_bridge
+lazy from rota.queue.client.io.named_backend import NamedBackend
 lazy from rota.queue.client.io.streams import NextItems
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.waits import Waiting
@@ -163,8 +163,7 @@ class Router:
 
     def checker(self, name: str | None) -> NamedBackend | None:
         """Returns the backend that checks whether a `conn` leads to this database, if it has a name."""
-        backend = self.client(name).backend
-        return backend if isinstance(backend, NamedBackend) else None
+        return None if name is None else cast("NamedBackend", self.client(name).backend)
 
     def _backend_for(self, jobs: Iterable[NewJob], conn: Any) -> DatabaseBackend:
         name = self.name_for_all(jobs) if conn is None else self.name_on_conn(job.tenant for job in jobs)
