@@ -109,6 +109,6 @@ def _is_reported(backend: object) -> bool:
 def _prints_secret(backend: str) -> bool:
     try:
         (printed,) = filter_hidden_settings({"result_backend": backend}).values()
-    except ValueError:  # Older versions of Celery print no report for a URL with several ports.
-        return False
+    except ValueError:  # Older versions of Celery fail on such a URL, with an error that can quote the password.
+        printed = backend
     return bool(dsns.secrets_in(backend) & dsns.secrets_in(printed))
