@@ -196,7 +196,9 @@ def test_a_worker_without_the_backend_has_the_tasks_that_only_the_urlconf_import
 
 @pytest.mark.ci
 def test_a_project_without_tasks_is_told_what_to_set(store, tmp_path):
-    variables = environ(store, INSTALLED_APPS=["rota.contrib.django"], TASKS={}, ROTA_TASK_MODULES=[])
+    variables = environ(
+        store, INSTALLED_APPS=["rota.contrib.django"], TASKS={}, ROTA_TASK_MODULES=[], ROOT_URLCONF=None
+    )
     done = run([*ROTA, "worker"], folder=tmp_path, environ=variables)
     assert done.status == 2 and BACKEND in done.err
 
