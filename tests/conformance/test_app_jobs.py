@@ -242,7 +242,7 @@ async def test_the_arguments_of_a_celery_task_are_found_by_name(program: Program
     assert await ids(task=mail, payload={"user": 7}) == [by_name, by_position]
     assert await ids(task=[mail], payload={"user": 7, "lang": "de"}) == [by_name]
     assert await ids(task=[mail, program.load], payload={"path": "a"}) == [by_position, native]
-    with pytest.raises(rota.SettingsError, match="Pass the task itself"):
+    with pytest.raises(rota.SettingsError, match="no worker has declared"):
         await ids(task="mail", payload={"user": 7})
 
     hidden = await send(argsrepr="(secret)")

@@ -131,7 +131,8 @@ def _handlers_of(app: Declarations) -> dict[str, Handler]:
 
 def _declared_by(app: Declarations) -> Mapping[str, DeclaredKind]:
     kinds = [handler.kind for handler in app._handlers.values()]
-    return declared_kinds(kinds, table=app.settings.roles, time_zone=django_setting.time_zone())
+    signatures = {kind: one.as_json() for kind, one in app._registry.signatures().items()}
+    return declared_kinds(kinds, table=app.settings.roles, time_zone=django_setting.time_zone(), signatures=signatures)
 
 
 def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:

@@ -5,6 +5,7 @@ from msgspec import Struct
 from rota import errors
 from rota.console.accounts.errors import AccountError
 from rota.formats.hints import ROTA
+from rota.queue.monitor.fields import FilterError
 
 
 class Problem(errors.RotaError):
@@ -61,7 +62,7 @@ def problem_of(error: Exception) -> Problem | None:
             return error
         case AccountError():
             return Problem(error.status, str(error), field=error.field)
-        case errors.WebhookError():
+        case errors.WebhookError() | FilterError():
             return Problem(400, str(error), field=error.field)
         case errors.SchemaError():
             return Problem(503, f"The database schema does not match this version of Rota. Run: {ROTA} migrate up")

@@ -28,7 +28,7 @@ class State(StrEnum):
 
     Attributes:
         QUEUED: Waiting for its due time or for a free slot.
-        RUNNING: A worker is running it. Its value, as in SQL and JSON, is `leased`.
+        RUNNING: A worker is running it. Its value, as in SQL and JSON, is `leased`. It equals that and `running`.
         LEASED: Another name for `RUNNING`.
         DONE: Succeeded, or the duplicate that took over its work has.
         FAILED: Failed and will not be retried automatically (a dead letter).
@@ -43,6 +43,18 @@ class State(StrEnum):
     FAILED = "failed"
     CANCELLED = "cancelled"
     EXPIRED = "expired"
+
+    def __eq__(self, other: object) -> bool:
+        return (self is State.LEASED and isinstance(other, str) and str(other) == "running") or str.__eq__(self, other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = str.__hash__
+
+    @classmethod
+    def _missing_(cls, value: object) -> State | None:
+        return cls.LEASED if value == "running" else None
 
 
 MESSAGE_KIND: Final = "kombu.message"

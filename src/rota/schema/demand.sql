@@ -8,6 +8,7 @@ CREATE TABLE :"schema".declared_kinds (
     roles               text[]      NOT NULL,
     limits              jsonb       NOT NULL,  -- as in servers.limits: fleet, tenant, fair, rate_count and rate_s
     time_zone           text,  -- TIME_ZONE of its Django project: see default_schedule_zone
+    signature           jsonb,  -- its parameters, for filters: see rota.queue.payloads.signatures
     CONSTRAINT declared_kinds_pkey PRIMARY KEY (kind)
 );
 
@@ -27,13 +28,16 @@ CREATE TABLE :"schema".role_capacities (
 CREATE FUNCTION :"schema".worker_registered() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $function$
 BEGIN
-    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone)
+    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone, signature)
     SELECT k.key, ARRAY(SELECT jsonb_array_elements_text(k.value -> 'roles')), k.value -> 'limits',
-           k.value ->> 'time_zone'
+           k.value ->> 'time_zone', (k.value ->> 'signature')::jsonb
     FROM jsonb_each(NEW.declared) AS k
     ORDER BY k.key COLLATE "C"
-    ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits, time_zone = EXCLUDED.time_zone
-    WHERE (d.roles, d.limits, d.time_zone) IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits, EXCLUDED.time_zone);
+    -- A worker of the previous release declares no signature.
+    ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits, time_zone = EXCLUDED.time_zone,
+                                     signature = coalesce(EXCLUDED.signature, d.signature)
+    WHERE (d.roles, d.limits, d.time_zone, d.signature)
+          IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits, EXCLUDED.time_zone, coalesce(EXCLUDED.signature, d.signature));
     RETURN NULL;
 END
 $function$;

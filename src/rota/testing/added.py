@@ -1,16 +1,21 @@
 """Assertions about enqueued jobs. The in-memory queue and the database helpers share them and their messages."""
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from decimal import Decimal
 from typing import Any, Final, TypedDict
 
 from rota.formats.durations import Duration, to_seconds
 from rota.model.ids import JobId
-from rota.queue.declarations.registry import kind_of
+from rota.queue.declarations.registry import Registry, kind_of
 from rota.queue.job import State
+from rota.queue.monitor.fields import PLAIN
 from rota.queue.payloads.codec import encode
+from rota.queue.payloads.records import fields_of
+from rota.queue.payloads.signatures import Signature
+from rota.testing.calls import is_same_call
 
 SHOWN_MAX: Final = 10
 """The most jobs that a failed assertion lists."""
@@ -59,7 +64,7 @@ class Wanted(TypedDict, total=False):
     """The values that a job must have to match an assertion. Keys that are left out match anything.
 
     Attributes:
-        payload: The whole payload, as it was passed to `enqueue`.
+        payload: All arguments, by name. Those that have their default may be left out.
         tenant: The job's tenant.
         priority: Its current priority.
         dedupe_key: Its deduplication key.
@@ -80,10 +85,15 @@ class Wanted(TypedDict, total=False):
 
 
 def check_enqueued(
-    jobs: Sequence[Added], kind: str | Callable[..., Any], *, count: int | None, wanted: Wanted
+    jobs: Sequence[Added],
+    kind: str | Callable[..., Any],
+    *,
+    count: int | None,
+    wanted: Wanted,
+    registry: Registry | None = None,
 ) -> list[Added]:
     """Returns the matching jobs. Raises AssertionError unless there are `count` of them, or by default at least one."""
-    name, found = _matching(jobs, kind, wanted)
+    name, found = _matching(jobs, kind, wanted, registry)
     if (count is None and found) or count == len(found):
         return found
     expected = "a job" if count is None else f"{count} jobs"
@@ -93,21 +103,26 @@ def check_enqueued(
     )
 
 
-def check_not_enqueued(jobs: Sequence[Added], kind: str | Callable[..., Any], *, wanted: Wanted) -> None:
+def check_not_enqueued(
+    jobs: Sequence[Added], kind: str | Callable[..., Any], *, wanted: Wanted, registry: Registry | None = None
+) -> None:
     """Raises AssertionError if any job matches."""
-    name, found = _matching(jobs, kind, wanted)
+    name, found = _matching(jobs, kind, wanted, registry)
     if found:
         raise AssertionError(f"Expected no job of task {name!r}{_describe(wanted)}. {_list_jobs(found, name)}")
 
 
-def _matching(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted) -> tuple[str, list[Added]]:
-    name, values = kind_of(kind), dict(wanted)
+def _matching(
+    jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wanted, registry: Registry | None
+) -> tuple[str, list[Added]]:
+    name, values = kind_of(kind, registry), dict(wanted)
+    jobs = [job for job in jobs if job.kind == name]
     if "delay_s" in wanted:
         values["delay_s"] = to_seconds(wanted["delay_s"])
     if "payload" in values:
-        forms = _stored_forms(values.pop("payload"))
-        jobs = [job for job in jobs if job.payload in forms]
-    jobs = [job for job in jobs if job.kind == name]
+        signature = (registry or Registry()).signatures([kind]).get(name, PLAIN)
+        payload = values.pop("payload")
+        jobs = [job for job in jobs if _has_payload(job, payload, signature)]
     if jobs and (unknown := {key: value for key, value in values.items() if key not in _FIELDS}):
         raise TypeError(
             f"A job has no field {next(iter(unknown))!r}. To match a task's arguments, pass all of them as a dict: "
@@ -116,11 +131,22 @@ def _matching(jobs: Sequence[Added], kind: str | Callable[..., Any], wanted: Wan
     return name, [job for job in jobs if all(getattr(job, field) == value for field, value in values.items())]
 
 
-def _stored_forms(payload: Any) -> list[Any]:
-    """Returns the JSON values that a payload may be stored as. The handler's payload type determines which."""
+def _has_payload(job: Added, payload: Any, signature: Signature) -> bool:
+    """Returns whether a job is the call that this payload describes. The handler's type determines its JSON."""
     if payload is None:
-        return [{}, None]
-    return [json.loads(encode(payload, as_input=as_input)) for as_input in (False, True)]
+        return job.payload is None or is_same_call(job.payload, {}, signature)
+    forms = [json.loads(encode(payload, as_input=as_input)) for as_input in (False, True)]
+    return job.payload in forms or any(is_same_call(job.payload, _exact(payload, form), signature) for form in forms)
+
+
+def _exact(value: Any, stored: Any) -> Any:
+    """Returns the JSON form of a value, except that a `Decimal` stays one."""
+    parts = fields_of(value) or value
+    if isinstance(stored, dict) and isinstance(parts, Mapping):
+        return {key: _exact(parts.get(key), part) for key, part in stored.items()}
+    if isinstance(stored, list) and isinstance(parts, list | tuple) and len(parts) == len(stored):
+        return list(map(_exact, parts, stored, strict=True))
+    return value if isinstance(value, Decimal) else stored
 
 
 def _describe(wanted: Wanted) -> str:

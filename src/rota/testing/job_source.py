@@ -2,20 +2,21 @@
 
 import json
 from datetime import datetime
-from typing import Any
+from functools import partial
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionResult, result_of
 from rota.queue.admin.answers import cancel_results
 from rota.queue.admin.bulk import in_other_states, selection, spared_runs
 from rota.queue.admin.io.job_source import PROGRAM, Found
-from rota.queue.admin.task_arguments import values_at
 from rota.queue.arguments.metadata import metadata_of
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import JobRow, State
 from rota.queue.memory.store import MemoryStore
-from rota.queue.monitor.search import Comparison, SearchFilter
+from rota.queue.monitor.fields import FieldTests, value_at
+from rota.queue.monitor.search import SearchFilter
 from rota.queue.monitor.waits import is_deferred
+from rota.queue.payloads.comparison import parse_json
 from rota.testing.steps import waits_of
 from rota.testing.turns import rows_of
 
@@ -66,6 +67,7 @@ class MemoryJobSource:
         return [] if others is None else [job.id for job in self._matching(others)]
 
     def _matching(self, wanted: SearchFilter) -> list[JobRow]:
+        tests = FieldTests(wanted, {})
         return [
             job
             for job in reversed(rows_of(self._store))
@@ -76,7 +78,7 @@ class MemoryJobSource:
             and (wanted.ids is None or job.id in wanted.ids)
             and (not wanted.queues or not self._store.fleet.queues_of(job).isdisjoint(wanted.queues))
             and _is_in_time(job, wanted)
-            and _has_fields(job, wanted)
+            and (not wanted.has_fields or _has_fields(job, tests))
         ]
 
 
@@ -88,20 +90,6 @@ def _is_in_time(job: JobRow, wanted: SearchFilter) -> bool:
     return wanted.ended_since is None or (job.finished_at is not None and job.finished_at >= wanted.ended_since)
 
 
-def _has_fields(job: JobRow, wanted: SearchFilter) -> bool:
-    payload = json.loads(job.payload or "{}")
-    if wanted.any_of_paths and not any(values_at(payload, path) for path in wanted.any_of_paths):
-        return False
-    has_payload = all(_has(payload, one) for one in wanted.payload_comparisons if one.kind in (None, job.kind))
-    return has_payload and all(_has(metadata_of(job.trace), one) for one in wanted.metadata_comparisons)
-
-
-def _has(document: Any, comparison: Comparison) -> bool:
-    match = comparison.match
-    stored = next((value for path in comparison.paths for value in values_at(document, path)), None)
-    if isinstance(stored, str):
-        return stored == match.value
-    if match.as_json is None:
-        return False
-    value = json.loads(match.as_json)
-    return stored == value and isinstance(stored, bool) == isinstance(value, bool)
+def _has_fields(job: JobRow, tests: FieldTests) -> bool:
+    payload, metadata = parse_json(job.payload or "{}"), parse_json(json.dumps(metadata_of(job.trace)))
+    return tests.matches(job, partial(value_at, payload), partial(value_at, metadata))

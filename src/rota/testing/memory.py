@@ -245,7 +245,7 @@ class Memory:
         Raises:
             AssertionError: The jobs do not match. The message lists what was enqueued.
         """
-        return check_enqueued(self._added(wanted), kind_of(kind, self._app._registry), count=count, wanted=wanted)
+        return check_enqueued(self._added(wanted), kind, count=count, wanted=wanted, registry=self._app._registry)
 
     def assert_not_enqueued(self, kind: KindOrHandler, **wanted: Unpack[Wanted]) -> None:
         """Asserts that no matching job was enqueued.
@@ -257,7 +257,7 @@ class Memory:
         Raises:
             AssertionError: Some jobs match. The message lists them.
         """
-        check_not_enqueued(self._added(wanted), kind_of(kind, self._app._registry), wanted=wanted)
+        check_not_enqueued(self._added(wanted), kind, wanted=wanted, registry=self._app._registry)
 
     def _added(self, wanted: Wanted) -> list[Added]:
         queue = wanted.get("queue")

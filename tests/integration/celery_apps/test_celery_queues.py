@@ -68,7 +68,12 @@ def test_a_new_task_shares_the_window_and_a_restarted_consumer_resumes(shop):
     with shop.celery_worker("-P", "threads", "-c", "1", "--prefetch-multiplier", "2"):
         assert shop.app.control.broadcast("learn", **REPLIED)
         shop.saw(results[0], "run")
-        until(lambda: shop.sql("SELECT FROM rota.declared_kinds WHERE kind = 'learned'"), "the registration")
+        until(
+            lambda: shop.sql(
+                "SELECT FROM rota.declared_kinds WHERE kind = 'learned' AND signature ->> 'layout' = 'celery'"
+            ),
+            "the registration",
+        )
         until(lambda: len(held(shop)) == 2, "the prefetch")
         assert shop.app.control.broadcast("restart_step", **REPLIED)
         for result in results:

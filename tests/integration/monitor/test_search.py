@@ -214,6 +214,18 @@ async def test_a_time_range_is_complete_if_the_ids_are_random(empty: Database) -
     assert len(await all_pages(JobSearch(empty, EVERYTHING), wanted, 50)) == 30
 
 
+@pytest.mark.usefixtures("small_bounds")
+async def test_an_action_finds_a_job_from_a_long_transaction(empty: Database) -> None:
+    await empty.fetch("SELECT rota.enqueue('mail') FROM generate_series(1, 99)")
+    (late,) = await empty.fetch(
+        "UPDATE rota.open_jobs SET created_at = now() - interval '1 hour' "
+        "WHERE id = (SELECT id FROM rota.open_jobs ORDER BY id OFFSET 50 LIMIT 1) RETURNING id, created_at"
+    )
+    for wanted in (SearchFilter(as_of=late["created_at"]), SearchFilter(until=late["created_at"])):
+        found = await JobSearch(empty, EVERYTHING).ids(wanted, examined_max=1000)
+        assert found.ids == [late["id"]]
+
+
 async def test_below_excludes_jobs_that_are_enqueued_later(empty: Database) -> None:
     jobs = JobSearch(empty, EVERYTHING)
     (first,) = await empty.fetch("SELECT id FROM rota.enqueue('mail')")
@@ -225,6 +237,9 @@ async def test_below_excludes_jobs_that_are_enqueued_later(empty: Database) -> N
 
 async def test_payload_fields_are_compared_as_people_write_them(empty: Database) -> None:
     payload = {"n": 42, "s": "42", "a.b": {'q"\\{,}': "x=y"}, "l": [{"sku": "É 1"}], "no": None, "ok": True, "e": ""}
+    await empty.fetch(
+        "INSERT INTO rota.declared_kinds (kind, roles, limits, signature) VALUES ('mail', '{}', '{}', '{}')"
+    )
     for stored in (payload, [1], "text"):
         await empty.fetch("SELECT rota.enqueue('mail', $1::text::jsonb)", json.dumps(stored))
     hits = [

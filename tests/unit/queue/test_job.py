@@ -128,3 +128,10 @@ def test_outcome_with_a_wrong_argument_type_raises_on_construction(make: Callabl
 def test_optional_outcome_arguments_have_defaults() -> None:
     assert (Retry().after_s, Snooze(0).reason, Again().after_s, GiveBack().reason) == (None, None, 0.0, None)
     assert (Cancelled().reason, Fail("").reason, Snooze(float("nan")).reason) == (None, "", None)
+
+
+def test_the_state_of_a_running_job_equals_both_of_its_names():
+    assert State.RUNNING == "running" == State("running") and State.RUNNING == "leased" == str(State.RUNNING)
+    assert [state for state in State if state != "running"] == [state for state in State if state != "leased"]
+    assert State.RUNNING in ("queued", "running") and State.RUNNING in {"queued", "leased"}
+    assert [state for state in State if state == "running"] == [State.RUNNING]

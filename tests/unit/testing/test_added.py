@@ -1,6 +1,8 @@
 """How assertions about enqueued jobs match, and their failure messages."""
 
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, timezone
+from decimal import Decimal
 
 import pytest
 
@@ -34,9 +36,36 @@ async def test_jobs_are_matched_by_their_fields() -> None:
         queue.assert_enqueued("bare", payload=None, count=1)
         queue.assert_enqueued("never", count=0)
         queue.assert_not_enqueued("never")
-        queue.assert_not_enqueued(thumbnail, payload={"path": "a.mp4"})
+        queue.assert_not_enqueued(thumbnail, payload={"width": 320})
         await queue.drain()
         queue.assert_enqueued(thumbnail, count=1, state=rota.State.DONE)
+
+
+@app.task
+def remind(user, at=None, price: Decimal = Decimal("9.90"), tags=()): ...
+
+
+AT = datetime(2027, 1, 5, 9, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    ("given", "payload", "count"),
+    [
+        ({}, {"price": Decimal("9.9"), "at": None}, 1),
+        ({"price": Decimal("9.900")}, {}, 1),
+        ({"at": AT}, {"at": AT.astimezone(timezone(timedelta(hours=9)))}, 1),
+        ({"tags": [Decimal("1.50")]}, {"tags": [Decimal("1.5")]}, 1),
+        ({"at": AT}, {}, 0),
+        ({}, {"price": Decimal("99")}, 0),
+        ({}, {"user": "7"}, 0),
+        ({"tags": ["1.10"]}, {"tags": ["1.1"]}, 0),
+        ({"tags": [1, 2]}, {"tags": [1]}, 0),
+    ],
+)
+def test_a_payload_is_compared_by_value_and_with_the_defaults(given, payload, count) -> None:
+    with in_memory(app) as queue:
+        remind.enqueue(7, **given)
+        queue.assert_enqueued(remind, payload={"user": 7} | payload, count=count)
 
 
 async def test_a_failed_assertion_lists_the_enqueued_jobs() -> None:

@@ -1,11 +1,8 @@
 """The arguments that `app.jobs` refuses, its blocking version, and programs that have their own `app.jobs`."""
 
-import importlib
-
 import pytest
 
 import rota
-from rota.tasks.io import jobs as jobs_module
 from rota.testing import in_memory
 
 app = rota.App(settings=rota.Settings())
@@ -82,15 +79,3 @@ def test_the_queue_ignores_a_connection() -> None:
         job = app.sync.enqueue("load", dedupe=key, conn=conn)
         assert app.sync.find(key, conn=conn).id == app.sync.jobs.list(conn=conn)[0].id == job.id
         assert app.sync.cancel(job, conn=conn) == app.sync.status(job, conn=conn).state == "cancelled"
-
-
-async def test_a_payload_without_a_task_warns_once_in_a_program_with_celery_tasks(caplog):
-    importlib.import_module("celery.app.task")
-    jobs_module._warn_of_missing_task.cache_clear()
-    app = rota.App()
-    with in_memory(app):
-        await app.jobs.count(task="remind", payload={"id": 7})
-        assert "payload condition without a task" not in caplog.text
-        for _ in range(2):
-            await app.jobs.count(payload={"id": 7})
-    assert caplog.text.count("payload condition without a task") == 1

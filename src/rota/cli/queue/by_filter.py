@@ -92,7 +92,7 @@ class FilterCommand:
         async with App(settings=self.settings) as app:
             store = await app._store()
             now = await store.clock()
-            wanted = self.job_filter.as_search(now=now)
+            wanted = (await self.job_filter.with_all_kinds(store.database)).as_search(now=now)
             if self.action is Action.RETRY:
                 # The --since of a retry is about when a job ended, not when it was added.
                 wanted = replace(wanted, since=None, ended_since=wanted.since)
@@ -110,8 +110,9 @@ class FilterCommand:
                 async for state, ids in jobs.by_state():
                     counts[state] += await self._count_page(store.database, ids)
                     advance(len(ids))
-            if not counts.total() or len(wanted.kinds) > 1:
-                await warn_about_unknown_kinds(store.database, wanted.kinds, as_json=self.as_json)
+            named = self.job_filter.jobs.kinds or ()
+            if not counts.total() or len(named) > 1:
+                await warn_about_unknown_kinds(store.database, named, as_json=self.as_json)
             without_zeros = +counts
             return selected, excluded, without_zeros
 

@@ -1,14 +1,16 @@
 """The options that select jobs, which `rota jobs list`, `retry`, `move`, `cancel` and `delete` share."""
 
-from collections.abc import Sequence
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import redirect_stdout, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from typing import Annotated
 
-from rota.cli.options import filter_option
+from rota.cli.options import filter_option, load_app, program_name
 from rota.cli.parameters import Option
-from rota.errors import SettingsError
+from rota.errors import RotaError, SettingsError
 from rota.formats.vocabulary import label
 from rota.io import terminal
 from rota.queue.arguments.validation import checked_option
@@ -17,7 +19,9 @@ from rota.queue.job import JobFilter, State
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.monitor.substates import Substate, split_states
 lazy from rota.cli.queue.names import parse_states
-lazy from rota.queue.monitor.io.listing import search_filter
+lazy from rota.io.postgres.database import Database
+lazy from rota.queue.monitor.io.listing import kinds_of_tasks, search_filter
+lazy from rota.queue.payloads.signatures import Signature
 
 _kinds = partial(filter_option, "--task", help="Only jobs of this task. May be repeated.", metavar="TASK")
 _queues = partial(filter_option, "--queue", help="Only jobs in this queue. May be repeated.", metavar="Q")
@@ -49,7 +53,7 @@ Payload = Annotated[
     list[str] | None,
     Option(
         "--payload",
-        help="Only jobs whose payload has this value, such as order.id=42. May be repeated.",
+        help="Only jobs with this argument, such as user_id=7 or order.id=42. May be repeated.",
         metavar="FIELD=VALUE",
     ),
 ]
@@ -76,6 +80,14 @@ class Selection:
     queues: tuple[str, ...] = ()
     fingerprint: str | None = None
     metadata: tuple[PayloadMatch, ...] = ()
+    signatures: Mapping[str, Signature] | None = None
+
+    async def with_all_kinds(self, database: Database) -> Selection:
+        """Returns it so that the name of a Django task selects its jobs on all backends and queues."""
+        if not self.jobs.kinds:
+            return self
+        kinds = await kinds_of_tasks(database, self.jobs.kinds, self.signatures or {})
+        return replace(self, jobs=replace(self.jobs, kinds=kinds))
 
     def as_search(self, *, now: datetime) -> SearchFilter:
         """Converts it. Ages count back from `now`."""
@@ -87,6 +99,7 @@ class Selection:
             substates=self.substates,
             worker=self.worker,
             queues=self.queues,
+            signatures=self.signatures if self.payload else None,
         )
 
 
@@ -119,7 +132,20 @@ def parse_filter(
         payload=tuple(PayloadMatch.parse(text) for text in payload or ()),
         substates=substates,
         worker=worker,
+        signatures=_own_signatures() if payload or (names and "django.conf" in sys.modules) else None,
     )
+
+
+def _own_signatures() -> Mapping[str, Signature] | None:
+    """Returns the parameters of the program's tasks, if there is a program.
+
+    A search without them uses those that workers have stored, or refuses. So a broken program need not stop it.
+    """
+    # What the program prints during its import is not a result of this command.
+    with suppress(RotaError), redirect_stdout(sys.stderr):
+        if (name := program_name(None)) is not None:
+            return load_app(name)._registry.signatures() or None
+    return None
 
 
 def parse_error_group(text: str | None) -> str | None:

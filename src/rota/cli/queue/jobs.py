@@ -89,12 +89,13 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     async def work(store: Store) -> None:
         page = await list_page(
             store,
-            wanted.jobs,
+            (await wanted.with_all_kinds(store.database)).jobs,
             wanted.payload,
             metadata=wanted.metadata,
             substates=wanted.substates,
             worker=worker,
             queues=wanted.queues,
+            signatures=wanted.signatures,
             limit=limit,
             below=below,
             examined_max=scan,

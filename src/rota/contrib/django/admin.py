@@ -126,6 +126,10 @@ class JobAdmin(admin.ModelAdmin):
             context["console_url"] = f"{reverse(conf.CONSOLE_URL_NAME).rstrip('/')}/jobs/{job.pk}"
         return super().render_change_form(request, context, *args, **options)
 
+    def lookup_allowed(self, lookup: str, *args: Any, **options: Any) -> bool:
+        """Refuses `?payload__user_id=7`, which would compare the stored JSON with a string and miss jobs."""
+        return not lookup.startswith("payload__") and bool(super().lookup_allowed(lookup, *args, **options))
+
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Jobs cannot be added by hand, because only the application knows their payloads."""
         return False

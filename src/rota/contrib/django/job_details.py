@@ -12,30 +12,43 @@ from rota.queue.admin.io.statements import admin_sql
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.declarations.queues import DEFAULT_QUEUE
 from rota.queue.io.statements import queue_sql
+from rota.queue.payloads.signatures import Signature, read_signature
 
 
 def queues_of(job: Any) -> list[str]:
     """Returns the queue that a job names, or else those of its task. A runner's job has none."""
     if job.queue:
         return [job.queue]
-    if job.place != "worker" or not _may_read(job, "declared_kinds"):
+    if job.place != "worker" or not _may_read(_connection(job), "declared_kinds"):
         return []
-    rows = _fetch(job, admin_sql("default_queues.sql", conf.schema()), [job.kind])
+    rows = _fetch(_connection(job), admin_sql("default_queues.sql", conf.schema()), [job.kind])
     return list(rows[0]["queues"]) if rows else [DEFAULT_QUEUE]
 
 
 def last_traceback(job: Any) -> str | None:
     """Returns the traceback of the last try that ended with an error, if it has one."""
-    if not _may_read(job, "tries"):
+    if not _may_read(_connection(job), "tries"):
         return None
-    tries = _fetch(job, queue_sql("tries.sql", conf.schema()), [str(job.pk)], None)
+    tries = _fetch(_connection(job), queue_sql("tries.sql", conf.schema()), [str(job.pk)], None)
     return next((one["traceback"] for one in reversed(tries) if one["error"]), None)
 
 
-def _may_read(job: Any, table: str) -> bool:
-    rows = _fetch(job, "SELECT has_table_privilege($1::text, 'SELECT') AS may", f'"{conf.schema()}".{table}')
+def signatures(connection: Any) -> dict[str, Signature]:
+    """Returns the parameters of the tasks that workers have declared."""
+    if not _may_read(connection, "declared_kinds"):
+        return {}
+    rows = _fetch(connection, queue_sql("signatures.sql", conf.schema()), None)
+    return {row["kind"]: read_signature(row["signature"]) for row in rows}
+
+
+def _may_read(connection: Any, table: str) -> bool:
+    rows = _fetch(connection, "SELECT has_table_privilege($1::text, 'SELECT') AS may", f'"{conf.schema()}".{table}')
     return bool(rows[0]["may"])
 
 
-def _fetch(job: Any, sql: str, *args: Any) -> list[Any]:
-    return fetch_on_sync(connections[job._state.db or conf.alias()], sql, args, schema=conf.schema())
+def _connection(job: Any) -> Any:
+    return connections[job._state.db or conf.alias()]
+
+
+def _fetch(connection: Any, sql: str, *args: Any) -> list[Any]:
+    return fetch_on_sync(connection, sql, args, schema=conf.schema())

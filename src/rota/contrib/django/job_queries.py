@@ -1,43 +1,68 @@
 """Lets a query of the model `Job` use the manual's words, by translating the arguments of the QuerySet's methods.
 
 Further fields or permanent aliases would change `values()`, unions and dumps, or collide with a project's annotations.
-A name that the query defines itself is never translated.
+A name that the query defines itself, or a relation from one of the project's models, is never translated.
 """
 
 import copy
 import functools
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from django.db.models import F, Q, QuerySet
+from django.core.exceptions import FieldError, ValidationError
+from django.db.models import F, Q, QuerySet, TextField
 
-from rota.queue.job import State
+from rota.contrib.django.job_lookups import InQueue, argument_checks
 
 SYNONYMS: Final = {"task": "kind", "worker": "leased_by"}
 """The field that each of the manual's words stands for."""
 
 
-def _field(path: str, own: Container[str]) -> str:
+type OwnNames = Mapping[str, Any]
+"""The names that mean something else in a query. That of a relation has the related model, and any other None."""
+
+
+def _field(path: str, own: OwnNames) -> str:
     """Translates the first name of a path such as `task__startswith` or `-task`."""
     name = path.removeprefix("-").partition("__")[0]
     return path if name in own else path.replace(name, SYNONYMS.get(name, name), 1)
 
 
-def _condition(path: str, value: Any, own: Container[str]) -> tuple[str, Any]:
+def _condition(path: str, value: Any, own: OwnNames) -> Any:
     """Translates one keyword of `filter` and its value."""
-    if "state" not in own:
-        if path in ("state", "state__exact", "state__iexact"):
-            value = _stored_state(value)
-        elif path == "state__in" and isinstance(value, Iterable) and not hasattr(value, "resolve_expression"):
-            value = [_stored_state(one) for one in value]
-    return _field(path, own), _expression(value, own)
+    name, *rest = path.split("__")
+    value = _expression(value, own)
+    if name in own:
+        if own[name] is not None and rest in ([], ["exact"], ["in"]):
+            _check_related(name, value, own[name])
+        return path, value
+    if name == "queue" and value is not None and len(rest) <= 1 and rest != ["isnull"]:
+        lookup = TextField().get_lookup(rest[0] if rest else "exact")
+        if lookup is not None:
+            return InQueue(lookup, value)
+    if name == "payload" and (checks := argument_checks(rest, value)):
+        return Q((path, value), *checks)
+    return _field(path, own), value
 
 
-def _stored_state(value: Any) -> Any:
-    return State.RUNNING.value if isinstance(value, str) and value == "running" else value
+def _check_related(name: str, given: Any, model: Any) -> None:
+    """Refuses a string that may be meant for the job's own field, and not as the key of a related row."""
+    for value in given if isinstance(given, list | tuple | set) else [given]:
+        if isinstance(value, str) and not _is_key(value, model):
+            raise FieldError(
+                f"{name}={value!r} is ambiguous, because {model._meta.label} has a relation to Job with that name. "
+                f"Write {SYNONYMS[name]}= for the job's {name}, or {name}__pk= for the related row."
+            )
 
 
-def _expression(node: Any, own: Container[str]) -> Any:
+def _is_key(text: str, model: Any) -> bool:
+    try:
+        return not isinstance(model._meta.pk.to_python(text), str)
+    except ValidationError:
+        return False
+
+
+def _expression(node: Any, own: OwnNames) -> Any:
     """Translates the names and conditions in a `Q` or an expression. Any other value is returned as it is."""
     if type(node) is F:  # An OuterRef names a field of another query.
         return F(_field(node.name, own))
@@ -53,8 +78,9 @@ def _expression(node: Any, own: Container[str]) -> Any:
     return node
 
 
-def _own_names(jobs: Any) -> set[str]:
-    return {*jobs.query.annotations, *jobs.query.extra}
+def _own_names(jobs: Any) -> dict[str, Any]:
+    related = {field.name: field.related_model for field in jobs.model._meta.get_fields() if field.name in SYNONYMS}
+    return related | dict.fromkeys([*jobs.query.annotations, *jobs.query.extra])
 
 
 def _taking_conditions(method: Callable[..., Any]) -> Callable[..., Any]:
@@ -75,7 +101,7 @@ def _taking_expressions(method: Callable[..., Any]) -> Callable[..., Any]:
         fields = [_field(arg, own) if isinstance(arg, str) else _expression(arg, own) for arg in args]
         for name, expression in named.items():
             named[name] = _expression(expression, own)
-            own.add(name)
+            own[name] = None
         return method(jobs, *fields, **named)
 
     return call
@@ -109,7 +135,7 @@ def _default_name(expression: Any) -> str:
 def _selecting(method: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(method)
     def call(jobs: Any, /, *fields: Any, **options: Any) -> Any:
-        own = _own_names(jobs) | options.keys()
+        own = _own_names(jobs).keys() | options.keys()
         wanted = {name: F(field) for name, field in SYNONYMS.items() if name in fields and name not in own}
         return method(jobs.annotate(**wanted) if wanted else jobs, *fields, **options)
 
@@ -117,7 +143,7 @@ def _selecting(method: Callable[..., Any]) -> Callable[..., Any]:
 
 
 class JobQuerySet(QuerySet):
-    """Takes `task` and `worker` as fields and `running` as a state."""
+    """Takes `task` and `worker` as fields, finds a task's default queue, and checks conditions on arguments."""
 
     filter = _taking_conditions(QuerySet.filter)
     exclude = _taking_conditions(QuerySet.exclude)

@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 from django.db import connections, models, transaction
 
 from rota.contrib.django import conf, dumps, fixtures
+from rota.contrib.django.job_lookups import queue_field, state_field
 from rota.contrib.django.job_queries import SYNONYMS, JobQuerySet
 from rota.formats.hints import ROTA
 from rota.formats.vocabulary import label
@@ -67,7 +68,8 @@ def _option_fields(*, declared: Container[str]) -> dict[str, Any]:
         "timestamptz": models.DateTimeField,
         "uuid": models.UUIDField,
     }
-    return {one.name: types[one.type](null=True) for one in COLUMNS if one.listed and one.name not in declared}
+    fields = {one.name: types[one.type](null=True) for one in COLUMNS if one.listed and one.name not in declared}
+    return fields | {"queue": queue_field()}
 
 
 class Job(models.Model):
@@ -76,7 +78,7 @@ class Job(models.Model):
     id = models.UUIDField(primary_key=True)
     kind = models.TextField("task")
     tenant = models.TextField(null=True)
-    state = models.TextField(choices=[(state.value, label(state.value)) for state in State])
+    state = state_field(choices=[(state.value, label(state.value)) for state in State])
     priority = models.IntegerField()
     tries = models.IntegerField()
     max_tries = models.IntegerField(null=True)

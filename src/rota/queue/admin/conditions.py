@@ -4,9 +4,9 @@ A missing value is an error, because leaving its condition out would select the 
 """
 
 import json
-import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from math import inf
 from typing import Any, Final, Protocol, TypedDict
 from uuid import UUID
@@ -15,15 +15,14 @@ from rota.errors import EnqueueError, SettingsError
 from rota.formats.durations import Duration, to_seconds
 from rota.formats.vocabulary import label
 from rota.queue.admin.actions import APPLIES_TO, Action
-from rota.queue.admin.task_arguments import ForeignTask, argument_paths
 from rota.queue.arguments.validation import checked_option
 from rota.queue.job import Enqueued, State
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.new_job import NO_TENANT, job_id_of
 from rota.queue.payloads.codec import encode
+from rota.queue.payloads.signatures import Signature
 
 _STATES: Final = {name: state for state in State for name in (state.value, label(state))}
-_INTEGER: Final = re.compile(r"0|-?[1-9][0-9]*")
 _AGES: Final = ("older_s", "newer_s", "since_s")
 
 
@@ -42,8 +41,7 @@ class JobConditions(TypedDict, total=False):
         state: A `State` or its name, such as `"failed"`, or several.
         tenant: A tenant, or `rota.NO_TENANT` for the jobs without one.
         metadata: Up to ten keys of the metadata, each with its value. `7` and `"7"` match each other.
-        payload: The same for the payload, which holds a task's arguments by name. The arguments of a Django
-            or Celery task are found only if `task` has that task.
+        payload: The same for a task's arguments, by name. One that the caller has left out has its default.
         ids: Job IDs, also as strings, or the values that `enqueue` returned. An empty list matches no job.
         queue: The name of a queue, or several.
         older_s: Enqueued at least this long ago, by the database's clock: seconds or a `timedelta`.
@@ -64,26 +62,45 @@ class JobConditions(TypedDict, total=False):
 
 
 @dataclass(frozen=True, slots=True)
+class ForeignTask:
+    """A task of Django or Celery.
+
+    Attributes:
+        name: Its name in its framework.
+        kinds: The kinds of its jobs. A Django task has one for each backend and queue.
+        signature: Its parameters.
+    """
+
+    name: str
+    kinds: tuple[str, ...]
+    signature: Signature
+
+
+@dataclass(frozen=True, slots=True)
 class CheckedConditions:
     """The conditions of one call.
 
     Attributes:
         wanted: The filter, without the ages.
         ages: The arguments of `SearchFilter.with_ages`, which needs the queue's clock.
-        foreign_tasks: The tasks of Django and Celery among them.
-        names: The other tasks that are given by name.
     """
 
     wanted: SearchFilter
     ages: Mapping[str, float]
-    foreign_tasks: tuple[ForeignTask, ...]
-    names: tuple[str, ...]
 
 
 def check_conditions(
-    conditions: JobConditions, *, identify: Callable[[object], str | ForeignTask]
+    conditions: JobConditions,
+    *,
+    identify: Callable[[object], str | ForeignTask],
+    describe: Callable[[Sequence[object]], Mapping[str, Signature]],
 ) -> CheckedConditions:
-    """Converts the conditions. `identify` returns the name of one of Rota's own tasks, and describes any other.
+    """Converts the conditions.
+
+    Args:
+        conditions: The conditions.
+        identify: Returns the name of one of Rota's own tasks, and describes any other.
+        describe: Returns the signatures of those of Rota's own tasks that this process has. No task stands for all.
 
     Raises:
         SettingsError: A name is unknown, or a value is missing or invalid.
@@ -98,8 +115,12 @@ def check_conditions(
         raise SettingsError(f"Invalid tenant={tenant!r}: use a string.")
     given = _values(conditions, "task")
     tasks = [identify(task) for task in given]
-    foreign = tuple(task for task in tasks if isinstance(task, ForeignTask))
     payload = _matches(conditions, "payload")
+    signatures = None
+    if payload:
+        foreign = {kind: task.signature for task in tasks if isinstance(task, ForeignTask) for kind in task.kinds}
+        own = [one for one, task in zip(given, tasks, strict=True) if isinstance(task, str)]
+        signatures = {**describe(own), **foreign} if own or not given else foreign
     wanted = SearchFilter(
         kinds=tuple(dict.fromkeys(kind for task in tasks for kind in _kinds(task))),
         states=tuple(map(_state, _values(conditions, "state"))),
@@ -107,12 +128,11 @@ def check_conditions(
         queues=tuple(map(_queue, _values(conditions, "queue"))),
         metadata=_matches(conditions, "metadata"),
         payload=payload,
-        arguments=argument_paths(foreign, [match.path[0] for match in payload]),
+        signatures=signatures or None,
         ids=frozenset(map(job_id_of, _values(conditions, "ids"))) if "ids" in conditions else None,
     )
     ages = {name: _age(name, value) for name, value in conditions.items() if name in _AGES}
-    names = tuple(task for task in given if isinstance(task, str) and task in tasks)
-    return CheckedConditions(wanted, ages, foreign, names)
+    return CheckedConditions(wanted, ages)
 
 
 def for_action(action: Action, conditions: CheckedConditions, *, with_related: bool) -> CheckedConditions:
@@ -193,13 +213,13 @@ def _matches(conditions: Mapping[str, object], name: str) -> tuple[PayloadMatch,
         raise SettingsError(f"Invalid {name}={fields!r}: use a dict, such as {{'user_id': 7}}.")
     # A UUID, an enum or a date is compared in the form in which an enqueue stores it.
     stored: dict[str, object] = json.loads(encode(dict(fields), what=f"condition {name}"))
-    return tuple(_match(f"{name}[{key!r}]", key, value) for key, value in stored.items())
+    decimals = {key for key, value in fields.items() if isinstance(value, Decimal)}
+    return tuple(_match(f"{name}[{key!r}]", key, value, is_decimal=key in decimals) for key, value in stored.items())
 
 
-def _match(name: str, key: str, value: object) -> PayloadMatch:
+def _match(name: str, key: str, value: object, *, is_decimal: bool) -> PayloadMatch:
     if isinstance(_present(name, value), list | dict):
         raise SettingsError(f"The condition {name} of app.jobs must be one string, number or boolean.")
     if isinstance(value, str):
-        # An ID from a URL is text. Other text, such as the name "null", matches only itself.
-        return PayloadMatch((key,), value, string=_INTEGER.fullmatch(value) is None)
-    return PayloadMatch((key,), json.dumps(value))
+        return PayloadMatch((key,), value, passed_as="number" if is_decimal else "text")
+    return PayloadMatch((key,), json.dumps(value), passed_as=None if isinstance(value, bool) else "number")

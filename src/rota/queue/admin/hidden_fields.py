@@ -33,6 +33,11 @@ class HiddenFields:
     def __init__(self, names: Iterable[str] | None = None, *, sealed: bool = True) -> None:
         self._names = frozenset(name.casefold() for name in (*(names or ()), *[SEALED] * sealed))
 
+    @property
+    def chosen(self) -> tuple[str, ...]:
+        """The names that the application hides, in lower case."""
+        return tuple(sorted(self._names - {SEALED}))
+
     def __contains__(self, name: str) -> bool:
         return name.casefold() in self._names
 

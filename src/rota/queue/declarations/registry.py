@@ -3,8 +3,9 @@
 import inspect
 import sys
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import cache
 from types import FunctionType
 from typing import Any, Final, NamedTuple
 
@@ -15,6 +16,7 @@ from rota.queue.payloads.codec import encode
 from rota.queue.payloads.losses import Unrestored
 from rota.queue.payloads.noted import decoder, json_values, note_of, noted, standard_values
 from rota.queue.payloads.payload_type import PayloadType
+lazy from rota.queue.payloads.signatures import Signature
 
 _REGISTRATIONS: Final = "__rota_registrations__"
 """The attribute through which a child process or another app finds the registries of a function."""
@@ -35,6 +37,7 @@ class Registry:
         self.result_decoders: dict[str, Callable[[str], Any]] = {}
         self.check_tenant: Callable[[str], None] = lambda _tenant: None
         self.fingerprint = 0
+        self._foreign: dict[str, Callable[[], Signature]] = {}
 
     def add(self, function: Callable[..., Any], rules: KindRules) -> None:
         """Registers a kind and its handler."""
@@ -98,6 +101,21 @@ class Registry:
     def payload_type(self, kind: str) -> PayloadType | None:
         """Returns the payload type of a kind's handler, or None for another program's kind."""
         return self.rules_of(kind).payload_type()
+
+    def describe(self, kind: str, signature: Callable[[], Signature]) -> None:
+        """Gives a kind the parameters of the Django or Celery task that its handler runs."""
+        self._foreign[kind] = cache(signature)
+
+    def signatures(self, tasks: Sequence[object] = ()) -> dict[str, Signature]:
+        """Returns the parameters of these tasks, or of all, by kind. It leaves out those of other programs."""
+        found = {}
+        for task in tasks or [name for name in list(self._rules) if isinstance(name, str)]:
+            rules = self.rules_of(task, any_app=True)
+            if rules.name in self._foreign:
+                found[rules.name] = self._foreign[rules.name]()
+            elif (payload_type := rules.payload_type()) is not None:
+                found[rules.name] = payload_type.signature
+        return found
 
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes a stored result: for a task as its return type, and for another program's without its classes."""

@@ -16,22 +16,34 @@ class DeclaredKind:
         roles: The roles whose workers run the kind, besides `all`.
         limits: Its limits across all workers, from `Limits.as_dict`.
         time_zone: The `TIME_ZONE` of its Django project.
+        signature: Its parameters, from `Signature.as_json`.
     """
 
     roles: Sequence[str]
     limits: Mapping[str, int | float | bool]
     time_zone: str | None = None
+    signature: str | None = None
 
 
 def declared_kinds(
-    kinds: Sequence[KindSettings], *, table: Mapping[str, Sequence[str]], time_zone: str | None = None
+    kinds: Sequence[KindSettings],
+    *,
+    table: Mapping[str, Sequence[str]],
+    time_zone: str | None = None,
+    signatures: Mapping[str, str] = frozendict(),
 ) -> dict[str, DeclaredKind]:
     """Returns the declarations of a program's kinds and of the webhook deliveries. `table` is the setting `roles`."""
     delivering = [role for role in {DEFAULT_QUEUE, WEBHOOK_QUEUE, *table} if delivers_webhooks([role], table=table)]
     declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {})}
     for kind in kinds:
-        roles = [role for role, named in table.items() if kind.name in named]
-        if kind.queue not in table:
-            roles.append(kind.queue)
-        declared[kind.name] = DeclaredKind(sorted(roles), kind.limits.as_dict(), time_zone)
+        roles = roles_of_kind(kind.name, kind.queue, table=table)
+        declared[kind.name] = DeclaredKind(roles, kind.limits.as_dict(), time_zone, signatures.get(kind.name))
     return declared
+
+
+def roles_of_kind(name: str, queue: str, *, table: Mapping[str, Sequence[str]]) -> list[str]:
+    """Returns the roles that run a kind, whose task has this queue."""
+    roles = [role for role, named in table.items() if name in named]
+    if queue not in table:
+        roles.append(queue)
+    return sorted(roles)

@@ -2,10 +2,12 @@
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from itertools import product
-from typing import Any, Final, Self
+from math import prod
+from typing import Any, Final, Literal, Self
 from uuid import UUID
 
 import msgspec
@@ -15,11 +17,15 @@ from rota.model.ids import JobId
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.substates import Substate
 from rota.queue.payloads.codec import check_text
+from rota.queue.payloads.comparison import Source, value_of
+from rota.queue.payloads.signatures import Signature
 
 PAYLOAD_MATCHES_MAX: Final = 10
 """The most payload or metadata fields in one search. Each is compared in every job that the search reads."""
 MATCH_CHARS_MAX: Final = 2000
 """The longest `field=value`, which has to fit in a URL."""
+OBJECTS_MAX: Final = 200
+"""The most spellings of a filter's metadata that are looked up. Further fields are checked in the jobs found."""
 ID_TOLERANCE_S: Final = 60.0
 """How far the time in an id may be from `created_at`, which is the start of the enqueueing transaction."""
 LOWEST_ID: Final = JobId(UUID(int=0))
@@ -36,7 +42,6 @@ _TIME_SHIFT: Final = 80
 """A version 7 UUID has the milliseconds since 1970 above this many bits."""
 _QUOTED: Final = r'"(?:[^"\\]|\\.)*"'
 _KEY: Final = re.compile(rf'\s*(?:(?P<quoted>{_QUOTED})|\[(?P<index>-?\d+)\]|(?P<bare>[^.=\["]+))\s*')
-_SCALAR: Final = re.compile(r"true|false|null|-?(?:0|[1-9][0-9]{0,99})(?:\.[0-9]{1,99})?(?:[eE][-+]?[0-9]{1,3})?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,11 +52,13 @@ class PayloadMatch:
         path: The keys and array indexes that lead to the field.
         value: The field's value as text. It also matches a number, `true`, `false` or `null` that is written that way.
         string: Whether only a JSON string matches.
+        passed_as: Whether a program has passed a number or a string. None if the value is read as a person types it.
     """
 
     path: tuple[str, ...]
     value: str
     string: bool = False
+    passed_as: Literal["number", "text"] | None = None
 
     @classmethod
     def parse(cls, text: str, what: str = "payload") -> Self:
@@ -81,17 +88,9 @@ class PayloadMatch:
         return f"{path}={value}"
 
     @property
-    def as_text(self) -> str | None:
-        """The text that the field may have, whatever its type."""
-        return None if self.string else self.value
-
-    @property
-    def as_json(self) -> str | None:
-        """The JSON value that the field may equal, so that 1.0 matches 1."""
-        if self.string:
-            return _quote(self.value)
-        scalar = self.value.lower()
-        return scalar if _SCALAR.fullmatch(scalar) else None
+    def source(self) -> Source:
+        """How the value was given."""
+        return self.passed_as or ("quoted" if self.string else "typed")
 
 
 def _parse_path(text: str) -> tuple[Path, str]:
@@ -139,24 +138,6 @@ def _quote(text: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class ArgumentPaths:
-    """Where the jobs of some kinds store the field `path` of a condition: at the first of one or two `paths`."""
-
-    kinds: tuple[str, ...]
-    path: Path
-    paths: tuple[Path, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Comparison:
-    """The value of `match` at the first of `paths` that exists, for the jobs of one kind or with None for all."""
-
-    match: PayloadMatch
-    paths: tuple[Path, ...]
-    kind: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class SearchFilter:
     """Selects jobs. A job must meet every condition that is given. Times are inclusive and have a time zone.
 
@@ -179,9 +160,9 @@ class SearchFilter:
         queues: Any of these queues, as its option or as its kind's role.
         metadata: Fields of the metadata.
         ids: Any of these ids.
-        arguments: For those of `kinds` that do not have the fields of `payload` at the top level, where they are.
-        any_of_paths: The payload has any of these fields, with any value.
         caller_tenant: Unless `tenant` is given, this tenant or none.
+        signatures: The parameters of the tasks that this process has, by kind.
+        hidden: The names of the payload's fields that the user must not test.
 
     Raises:
         SettingsError: There are too many payload or metadata fields.
@@ -206,9 +187,9 @@ class SearchFilter:
     queues: tuple[str, ...] = ()
     metadata: tuple[PayloadMatch, ...] = ()
     ids: frozenset[JobId] | None = None
-    arguments: tuple[ArgumentPaths, ...] = ()
-    any_of_paths: tuple[Path, ...] = ()
     caller_tenant: str | None = None
+    signatures: Mapping[str, Signature] | None = None
+    hidden: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         for what, matches in (("payload", self.payload), ("metadata", self.metadata)):
@@ -256,44 +237,27 @@ class SearchFilter:
     def indexed(self) -> bool:
         """Whether the indexes alone decide which jobs match."""
         by_time = any((self.since, self.until, self.ended_since, self.ended_until, self.as_of))
-        by_content = any((self.payload, self.any_of_paths, self.metadata, self.queues))
+        by_content = any((self.payload, self.metadata, self.queues))
         by_name = self.fingerprint is not None or self.worker is not None or self.ids is not None
         return not (by_time or by_content or by_name)
 
     @property
-    def payload_comparisons(self) -> list[Comparison]:
-        """The conditions of `payload`, with the paths that each kind needs."""
-        if not self.arguments:
-            return [Comparison(match, (match.path,)) for match in self.payload]
-        stored_at = {}
-        for argument in self.arguments:
-            for kind in argument.kinds:
-                stored_at[kind, argument.path] = argument.paths
-        comparisons = []
-        for kind, match in product(self.kinds, self.payload):
-            paths = stored_at.get((kind, match.path), (match.path,))
-            comparisons.append(Comparison(match, paths, kind))
-        return comparisons
-
-    @property
-    def metadata_comparisons(self) -> list[Comparison]:
-        """The conditions of `metadata`."""
-        return [Comparison(match, (match.path,)) for match in self.metadata]
+    def has_fields(self) -> bool:
+        """Whether it has a condition on the payload or the metadata."""
+        return bool(self.payload or self.metadata)
 
     @property
     def metadata_objects(self) -> list[str]:
         """JSON objects of which a matching job's metadata contains at least one. It is empty if none are known."""
-        spellings = []
+        choices: list[list[str]] = []
         for match in self.metadata:
-            # A longer path may lead through an array, and a text may stand for a whole object.
-            if len(match.path) != 1 or match.value.startswith(("{", "[")):
-                continue
-            key = _quote(match.path[0])
-            values = {_quote(match.value), match.as_json}  # `id=42` matches both "42" and 42.
-            spellings.append([f"{key}:{value}" for value in values if value])
-        if not spellings:
+            values = value_of(match.value, match.source).spellings()
+            # A longer path may lead through an array.
+            if len(match.path) == 1 and values and prod(map(len, [*choices, values])) <= OBJECTS_MAX:
+                choices.append([f"{_quote(match.path[0])}:{value}" for value in values])
+        if not choices:
             return []
-        return ["{" + ",".join(members) + "}" for members in product(*spellings)]
+        return ["{" + ",".join(members) + "}" for members in product(*choices)]
 
     @property
     def id_range(self) -> tuple[JobId, JobId]:

@@ -15,6 +15,7 @@ from rota.queue.payloads.noted import ReceivedJson, decoder, note_of, noted, wit
 from rota.queue.payloads.plans import ANY, plan_of
 from rota.queue.payloads.scalars import are_equal
 from rota.queue.payloads.writer import PAYLOAD, Unreadable, check_keys, write
+lazy from rota.queue.payloads.signatures import Signature, signature_of_payload
 
 _COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancelled": 0, "expired": 0}
 """A sample of the field `batch`, which the database adds to the payload of a batch's follow-up."""
@@ -55,6 +56,11 @@ class PayloadType:
             if is_unchanged(value, self._decode(received)):
                 return noted(received, received.note)
         return self.encode(value)
+
+    @functools.cached_property
+    def signature(self) -> Signature:
+        """What a filter must know about the payload."""
+        return signature_of_payload(self.plan)
 
     def check_text(self, text: str) -> None:
         """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""

@@ -34,3 +34,4 @@ CREATE UNLOGGED TABLE :"schema".pending_holds (
 );
 
 ALTER TABLE :"schema".steps ADD COLUMN xact_origin text;
+ALTER TABLE :"schema".declared_kinds ADD COLUMN signature jsonb;

@@ -4,7 +4,7 @@ import builtins
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
-from functools import cache, wraps
+from functools import wraps
 from typing import Any, Concatenate, Final, Protocol, Unpack, cast
 from uuid import UUID
 
@@ -13,9 +13,8 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action, ActionOutcome
 from rota.queue.admin.answers import JobChanges, ListedJob, changes_of, listed_job
-from rota.queue.admin.conditions import CheckedConditions, JobConditions, check_conditions, for_action
+from rota.queue.admin.conditions import CheckedConditions, ForeignTask, JobConditions, check_conditions, for_action
 from rota.queue.admin.io.job_source import PROGRAM, DatabaseJobSource, JobSource
-from rota.queue.admin.task_arguments import ForeignTask, check_named_task, obstacles
 from rota.queue.client.io import joining
 from rota.queue.client.io.backend import Backend
 from rota.queue.declarations.registry import Registry, kind_of
@@ -23,7 +22,7 @@ from rota.queue.history.retry_plan import StepChoice
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 from rota.queue.new_job import job_id_of
 from rota.queue.payloads.codec import check_text, cut_text
-from rota.tasks.io.foreign_tasks import foreign_task, may_have_foreign_tasks
+from rota.tasks.io.foreign_tasks import foreign_task
 from rota.worker.io.execution.current import tenant_or_inherited
 
 LIMIT_MAX: Final = 10_000
@@ -136,7 +135,9 @@ class Jobs:
             raise SettingsError("keep_signals needs restart or from_step. Any other retry keeps the signals anyway.")
         checked = for_action(Action.RETRY, self._checked(conditions), with_related=dependents)
         async with self._source(checked, conn) as source:
-            results = await source.retry(await _filter(checked, source), choice=choice, dependents=dependents)
+            results = await source.retry(
+                await _filter_for_action(checked, source), choice=choice, dependents=dependents
+            )
         noted_results = [result for result in results if result.outcome is ActionOutcome.RETRIED and result.notes]
         for result in noted_results[:WARNINGS_MAX]:
             log.warning("retried job may differ from a fresh one", job_id=str(result.id), reason=" ".join(result.notes))
@@ -169,14 +170,11 @@ class Jobs:
         reason = cut_text(reason or f"Cancelled by {PROGRAM.name}")
         checked = for_action(Action.CANCEL, self._checked(conditions), with_related=children)
         async with self._source(checked, conn) as source:
-            results = await source.cancel(await _filter(checked, source), reason=reason, children=children)
+            results = await source.cancel(await _filter_for_action(checked, source), reason=reason, children=children)
         return changes_of(results, named=checked.wanted.ids or ())
 
     def _checked(self, conditions: JobConditions) -> CheckedConditions:
-        checked = check_conditions(conditions, identify=self._identify)
-        if checked.wanted.payload and not checked.wanted.kinds and may_have_foreign_tasks():
-            _warn_of_missing_task()
-        return checked
+        return check_conditions(conditions, identify=self._identify, describe=self._app._registry.signatures)
 
     def _identify(self, task: object) -> str | ForeignTask:
         return foreign_task(task) or kind_of(task, registry=self._app._registry)
@@ -192,29 +190,21 @@ class Jobs:
             yield DatabaseJobSource(database)
 
 
-@cache
-def _warn_of_missing_task() -> None:
-    """Warns once. Matching those jobs too would make an existing cancellation select more of them."""
-    log.warning("payload condition without a task", reason="It finds no job of a Django or Celery task. Add task=.")
-
-
 async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFilter:
-    """Returns the filter for the queue's current time.
-
-    Raises:
-        SettingsError: A condition on the payload cannot be checked in the jobs of a Django or Celery task.
-    """
+    """Returns the filter for the queue's current time."""
     wanted = conditions.wanted
     if wanted.tenant is None and wanted.ids is None:
         wanted = replace(wanted, caller_tenant=tenant_or_inherited())
     if conditions.ages:
-        wanted = wanted.with_ages(await source.clock(), **conditions.ages)
-    for obstacle in obstacles(conditions.foreign_tasks, wanted):
-        for job, _ in await source.page(obstacle.jobs, limit=1, below=HIGHEST_ID):
-            raise obstacle.error(job)
-    for name in conditions.names if wanted.payload else ():
-        for newest, _ in await source.page(SearchFilter(kinds=(name,)), limit=1, below=HIGHEST_ID):
-            check_named_task(newest, wanted)
+        return wanted.with_ages(await source.clock(), **conditions.ages)
+    return wanted
+
+
+async def _filter_for_action(conditions: CheckedConditions, source: JobSource) -> SearchFilter:
+    """Like `_filter`. A condition that cannot be checked in some job raises here, before any job is changed."""
+    wanted = await _filter(conditions, source)
+    if wanted.has_fields:
+        await source.count(wanted)
     return wanted
 
 

@@ -31,6 +31,7 @@ from rota.queue.payloads.records import is_field_info
 from rota.queue.payloads.writer import ARGUMENT, check_keys, write
 from rota.worker.handlers import markers
 from rota.worker.handlers.job_options import EnqueueOptions
+lazy from rota.queue.payloads.signatures import Signature, signature_of_parameters
 
 _ADDED_FIELDS: Final = frozenset({"batch", "due_at"})
 """The fields that Rota adds to the payload of a batch's follow-up, and of a pass. A task need not take them."""
@@ -179,6 +180,11 @@ class Arguments(PayloadType, CustomPayload):
         if field is None or field.is_required():
             return self._signature.parameters[name].default
         return markers.default_of(field, self._argument(name).plan, payload, name)
+
+    @cached_property
+    def signature(self) -> Signature:
+        """What a filter must know about the parameters."""
+        return signature_of_parameters(self.function, self._signature.parameters.values())
 
     def check_text(self, text: str) -> None:
         """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""

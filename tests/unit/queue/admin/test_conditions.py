@@ -1,23 +1,23 @@
 """The conditions of `app.jobs` as a search filter. No mistake in them may select more jobs."""
 
 from datetime import timedelta
-from inspect import Parameter
+from decimal import Decimal
 from math import inf
 
 import pytest
 
 from rota.errors import SettingsError
 from rota.queue.admin.actions import Action
-from rota.queue.admin.conditions import check_conditions, for_action
-from rota.queue.admin.task_arguments import ForeignTask
+from rota.queue.admin.conditions import ForeignTask, check_conditions, for_action
 from rota.queue.job import Enqueued, State
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 from rota.queue.new_job import NO_TENANT
+from rota.queue.payloads.signatures import Signature
 from tests.unit.queue.stored_job import A, B
 
 FOREIGN = {
-    "shop.add": ForeignTask("shop.add", ("shop.add", "mail"), [Parameter("x", Parameter.POSITIONAL_OR_KEYWORD)]),
-    "unserved": ForeignTask("unserved", (), []),
+    "shop.add": ForeignTask("shop.add", ("shop.add", "mail"), Signature(layout="django")),
+    "unserved": ForeignTask("unserved", (), Signature()),
 }
 
 
@@ -25,7 +25,11 @@ def report(): ...
 
 
 def check(**conditions):
-    return check_conditions(conditions, identify=lambda task: FOREIGN.get(task, getattr(task, "__name__", task)))
+    return check_conditions(
+        conditions,
+        identify=lambda task: FOREIGN.get(task, getattr(task, "__name__", task)),
+        describe=lambda tasks: {"report": Signature()} if report in tasks else {},
+    )
 
 
 @pytest.mark.parametrize(
@@ -49,20 +53,19 @@ def test_a_condition_takes_one_value_or_several(conditions, wanted):
 
 
 @pytest.mark.parametrize(
-    ("value", "text", "only_strings"),
+    ("value", "text", "passed_as"),
     [
-        (7, "7", False),
-        ("7", "7", False),
-        ("-7", "-7", False),
-        (0, "0", False),
-        (False, "false", False),
-        ("007", "007", True),
-        ("null", "null", True),
-        (A, str(A), True),
+        (7, "7", "number"),
+        ("7", "7", "text"),
+        (Decimal("9.90"), "9.90", "number"),
+        (0, "0", "number"),
+        (False, "false", None),
+        ("null", "null", "text"),
+        (A, str(A), "text"),
     ],
 )
-def test_an_integer_and_its_text_match_each_other_and_other_text_only_itself(value, text, only_strings):
-    expected = (PayloadMatch(("user",), text, only_strings),)
+def test_a_value_keeps_whether_it_is_a_number_or_text(value, text, passed_as):
+    expected = (PayloadMatch(("user",), text, passed_as=passed_as),)
     assert check(payload={"user": value}).wanted == SearchFilter(payload=expected)
     assert check(metadata={"user": value}).wanted == SearchFilter(metadata=expected)
 
@@ -72,11 +75,11 @@ def test_ages_are_seconds_and_stay_out_of_the_filter():
     assert (checked.ages, checked.wanted) == ({"older_s": 120, "newer_s": 0, "since_s": 1.5}, SearchFilter())
 
 
-def test_a_foreign_task_adds_its_kinds_and_the_places_of_its_arguments():
+def test_a_foreign_task_adds_its_kinds_and_its_signature():
     checked = check(task=["mail", "shop.add", report], payload={"x": 1})
     assert checked.wanted.kinds == ("mail", "shop.add", "report")
-    assert [one.paths for one in checked.wanted.arguments] == [(("args", "0"), ("kwargs", "x"))]
-    assert (checked.foreign_tasks, checked.names) == ((FOREIGN["shop.add"],), ("mail",))
+    django = FOREIGN["shop.add"].signature
+    assert checked.wanted.signatures == {"report": Signature(), "shop.add": django, "mail": django}
 
 
 @pytest.mark.parametrize(

@@ -37,6 +37,8 @@ class Consume(Struct, tag=True):
     ordered: bool
     start_once: frozenset[str]
     """The tasks without `acks_late` that go straight to the pool."""
+    signatures: dict[str, str] = {}
+    """The parameters of each task, as JSON."""
 
 
 class Drain(Struct, tag=True):

@@ -26,6 +26,7 @@ from rota.io.postgres.database import Database
 from rota.io.postgres.statements import Statements
 from rota.queue.declarations.queues import ALL_ROLES
 from rota.queue.monitor.io.recorder import StatsRecorder
+from rota.queue.payloads.signatures import read_signature
 from rota.queue.retry import Fixed
 from rota.settings import Settings
 from rota.settings.fields import LIMIT_TABLES, unknown_limits
@@ -164,6 +165,8 @@ class Sidecar:
         app._uncompared_settings = {*self._setup.ignored_settings, *dropped}
         for kind, role in wanted.roles.items():
             app.job(kind, queue=role, limit=WINDOW_MAX, retry=Fixed(1), at_most_once=False)(celery_task)
+        for kind, text in wanted.signatures.items():
+            app._registry.describe(kind, partial(read_signature, text))
         return app
 
     def _drain(self) -> None:

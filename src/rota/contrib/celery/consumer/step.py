@@ -26,6 +26,7 @@ from rota.contrib.celery.worker import chart, housekeeping
 from rota.contrib.celery.worker.node import Node
 from rota.io.logs.log import get_logger
 from rota.io.logs.sources import log_sources
+from rota.tasks.io.foreign_tasks import celery_signature
 
 WAIT_S: Final = 0.2
 """The longest wait for the sidecar between two checks for a shutdown."""
@@ -60,6 +61,7 @@ class Rota(bootsteps.StartStopStep):
         self._wanted: object = None
         self._queues: dict[str, str] = {}
         self._roles: dict[str, str] = {}
+        self._signatures: dict[str, str] = {}
         self._commands: list[str] = []
         self._replies: list[protocol.Publish] | None = None
         self._is_ready, self._stopping = False, threading.Event()
@@ -160,12 +162,20 @@ class Rota(bootsteps.StartStopStep):
         self._queues = {queue_name(name): name for name in (order or list)(queues) if not name.endswith(".pidbox")}
         for kind in consumer.strategies.keys() - self._roles.keys():
             self._roles[kind] = settings.kind_options(consumer.app.tasks[kind])["queue"]
+            self._signatures[kind] = celery_signature(consumer.app.tasks[kind]).as_json()
         if consumer.app.conf.get("worker_disable_prefetch"):
             window = concurrency
         once = frozenset(kind for kind in self._roles if _starts_once(consumer.app.tasks.get(kind)))
         self._link.send(
             protocol.Consume(
-                list(self._queues), self._roles, window, concurrency, consumer.pool.is_green, order is not None, once
+                list(self._queues),
+                self._roles,
+                window,
+                concurrency,
+                consumer.pool.is_green,
+                order is not None,
+                once,
+                self._signatures,
             )
         )
 

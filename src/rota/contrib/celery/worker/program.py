@@ -8,6 +8,7 @@ import os
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from celery import Celery
@@ -32,6 +33,7 @@ from rota.queue.declarations.queues import ALL_ROLES, WEBHOOK_QUEUE, roles_of
 from rota.queue.job import ClaimedJob
 from rota.settings import Settings
 from rota.settings.loading import sources
+from rota.tasks.io.foreign_tasks import celery_signature
 from rota.worker.claiming.budget import concurrency_of
 from rota.worker.handlers.handler import CANCEL_SIGNAL, CANNOT_REPORT, FAILS_ON_CRASH, IS_TASK, PREFORK
 from rota.worker.io.children.child_host import ChildHost
@@ -95,6 +97,7 @@ def _load(name: str, is_worker: bool, flags: Mapping[str, Any], options: Mapping
     selected = list(celery.amqp.queues.consume_from)
     for kind, task in list(celery.tasks.items()):
         app.job(kind, **settings.kind_options(task))(run_task)
+        app._registry.describe(kind, partial(celery_signature, task))
     setattr(run_task, FAILS_ON_CRASH, {kind for kind, task in celery.tasks.items() if settings.retries_crash(task)})
     app.lifespan(celery_signals)
     given, usual = sources().keys() | app._flags.keys(), Settings()

@@ -7,8 +7,12 @@ import hashlib
 import sys
 import threading
 from collections.abc import Iterable, Sequence
+from functools import partial
+from inspect import Parameter
 from types import ModuleType
 from typing import Any, Final
+
+from msgspec.structs import replace
 
 from rota.app import App
 from rota.contrib.django.backend import options as task_options
@@ -16,6 +20,8 @@ from rota.contrib.django.backend.interface import Task
 from rota.contrib.django.backend.kinds import DEFAULT, Route, role_of
 from rota.contrib.django.backend.running import handler_of
 from rota.contrib.django.project import manage_connections
+from rota.queue.payloads.signatures import Signature, signature_of_parameters
+from rota.reflection.introspection import signature_of
 from rota.worker.handlers.handler import CANNOT_REPORT, FRAMEWORK_TASK, IS_TASK
 
 
@@ -80,6 +86,16 @@ def _declare(route: Route, app: App, backend: Any) -> None:
     setattr(handler, CANNOT_REPORT, True)
     manage_connections(handler)
     app.job(route.kind, queue=role_of(route.queue), **options)(handler)
+    app._registry.describe(route.kind, partial(signature_of_task, route.task))
+
+
+def signature_of_task(task: Any) -> Signature:
+    """Describes the parameters that a task's caller fills."""
+    # A decorator may supply arguments, so the function that it wraps does not count.
+    parameters = list(signature_of(task.func, follow_wrapped=False).parameters.values())
+    if task.takes_context and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
+        del parameters[0]
+    return replace(signature_of_parameters(task.func, parameters, "django"), task=task.module_path)
 
 
 REGISTRY: Final = Registry()

@@ -1,8 +1,10 @@
 """The search behind `rota jobs list`, whose pages are complete unless it searches by a field, worker or queue."""
 
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
+from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import JobFilter, JobRow
@@ -11,6 +13,7 @@ from rota.queue.monitor.io.statistics import Statistics, monitor_statements
 from rota.queue.monitor.overview import EVERYTHING
 from rota.queue.monitor.search import ALL_IDS, PayloadMatch, SearchFilter, SearchPage
 from rota.queue.monitor.substates import Substate
+from rota.queue.payloads.signatures import Signature
 
 
 async def list_page(
@@ -22,6 +25,7 @@ async def list_page(
     substates: tuple[Substate, ...] = (),
     worker: str | None = None,
     queues: tuple[str, ...] = (),
+    signatures: Mapping[str, Signature] | None = None,
     limit: int,
     below: JobId | None,
     examined_max: int,
@@ -32,7 +36,15 @@ async def list_page(
     search = JobSearch(store.database, EVERYTHING)
     needs_bound = bool(payload or metadata or queues) or worker is not None
     if needs_bound or substates:
-        wanted = replace(wanted, payload=payload, metadata=metadata, substates=substates, worker=worker, queues=queues)
+        wanted = replace(
+            wanted,
+            payload=payload,
+            metadata=metadata,
+            substates=substates,
+            worker=worker,
+            queues=queues,
+            signatures=signatures,
+        )
         bound = examined_max if needs_bound else UNBOUNDED
         return await search.page(wanted, limit=limit, below=below, examined_max=bound)
     if not session["allowed"]:
@@ -41,6 +53,18 @@ async def list_page(
     if wanted.indexed:
         return await search.page(wanted, limit=limit, below=below, examined_max=UNBOUNDED)
     return _page(await _list_by_age(store, job_filter, wanted, limit=limit + 1, below=below), limit)
+
+
+async def kinds_of_tasks(
+    database: Database, names: tuple[str, ...], signatures: Mapping[str, Signature]
+) -> tuple[str, ...]:
+    """Adds the kinds that a Django task has on other backends and queues to the names that a user has given."""
+    kinds = [*names, *(kind for kind, signature in signatures.items() if signature.task in names)]
+    sql = monitor_statements(database)
+    # Django names a task `module.function`.
+    if any("." in name for name in names) and (await sql.fetch("access.sql", None))[0]["queues_readable"]:
+        kinds += [row["kind"] for row in await sql.fetch("kinds_of_tasks.sql", names)]
+    return tuple(dict.fromkeys(kinds))
 
 
 async def _list_by_age(

@@ -8,7 +8,9 @@ The candidates are known from the start if the filter names ids, or if one state
 """
 
 import sys
+from collections.abc import Sequence
 from dataclasses import replace
+from itertools import islice
 from math import inf
 from typing import Any, Final
 
@@ -16,11 +18,15 @@ from rota.io.clock import lease_clock
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row
+from rota.queue.io.statements import queue_statements
 from rota.queue.job import State
+from rota.queue.monitor.fields import FieldTests
+from rota.queue.monitor.io.fields import FieldQuery
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of
 from rota.queue.monitor.overview import EVERYTHING, JobCount, Viewer, counted_at
-from rota.queue.monitor.search import ALL_IDS, ID_TOLERANCE_S, Comparison, IdPage, Matches, SearchFilter, SearchPage
+from rota.queue.monitor.search import ALL_IDS, HIGHEST_ID, ID_TOLERANCE_S, IdPage, Matches, SearchFilter, SearchPage
 from rota.queue.new_job import NO_TENANT
+from rota.queue.payloads.signatures import read_signature
 
 EXAMINED_MAX: Final = 10_000
 """The most jobs that one call compares with a filter, which takes under 100 ms unless the payloads are large."""
@@ -47,8 +53,10 @@ class JobSearch:
 
     def __init__(self, database: Database, viewer: Viewer, *, spawn: Spawn | None = None) -> None:
         self._sql = monitor_statements(database)
+        self._queue_sql = queue_statements(database)
         self._statistics = Statistics(database, spawn=spawn)
         self._viewer = viewer
+        self._last_fields: tuple[SearchFilter, FieldQuery] | None = None
 
     async def page(
         self, wanted: SearchFilter, *, limit: int = 50, below: JobId | None = None, examined_max: int | None = None
@@ -75,6 +83,8 @@ class JobSearch:
         if self._hidden(wanted):
             return IdPage([], None)
         lowest, above = await self._id_range(wanted)
+        if above != HIGHEST_ID and (wanted.as_of is not None or examined_max is not None):
+            above = await self._above_all(wanted, below)
         below = above if below is None else min(below, above)
         kinds_without_tenant = await self._kinds_without_tenant(wanted)
         known = await self._known_candidates(wanted, is_bounded=examined_max != UNBOUNDED)
@@ -136,6 +146,17 @@ class JobSearch:
             if ids["follow"]:
                 return wanted.id_range
         return ALL_IDS
+
+    async def _above_all(self, wanted: SearchFilter, below: JobId | None) -> JobId:
+        """Returns an id above every match, for an action or a complete search.
+
+        The estimate of `_id_range` misses a job from a long transaction, whose id is newer than its `created_at`.
+        """
+        if wanted.until is None or below not in (None, HIGHEST_ID):
+            return HIGHEST_ID
+        # The search may run in a caller's transaction, which must not lock the rollup.
+        _, above = await self._statistics.id_range(replace(wanted, since=None), may_write=False)
+        return above
 
     def _tenants(self, wanted: SearchFilter) -> tuple[str | None, bool]:
         """Returns the tenant to search (None: all), and whether to add the jobs that have no tenant."""
@@ -219,14 +240,42 @@ class JobSearch:
         return await self.matches(wanted, candidates, limit)
 
     async def matches(self, wanted: SearchFilter, candidates: list[JobId], limit: int) -> list[JobId]:
-        """Returns the first `limit` of these jobs that match."""
+        """Returns the first `limit` of these jobs that match.
+
+        Raises:
+            FilterError: A condition on the payload or the metadata cannot be checked.
+        """
         if wanted.ids is not None:
             candidates = [job_id for job_id in candidates if job_id in wanted.ids]
-        in_payload = wanted.payload_comparisons
-        fields = [*in_payload, *wanted.metadata_comparisons]
-        any_of_paths = [_array_literal(path) for path in wanted.any_of_paths]
+        fields = await self._fields(wanted)
+        found: list[JobId] = []
+        size = limit
+        while candidates and len(found) < limit:
+            rows = await self._possible_matches(wanted, candidates, size, fields)
+            matching = (row["id"] for row in rows if not wanted.has_fields or fields.matches(row))
+            found += islice(matching, limit - len(found))
+            if len(rows) < size:
+                break
+            candidates = candidates[candidates.index(rows[-1]["id"]) + 1 :]
+            size *= GROWTH
+        return found
+
+    async def _fields(self, wanted: SearchFilter) -> FieldQuery:
+        """Returns the filter's conditions on fields. All rounds of a search use the same signatures."""
+        if self._last_fields is None or self._last_fields[0] is not wanted:
+            is_described = wanted.kinds and set(wanted.kinds).issubset(wanted.signatures or ())
+            rows = []
+            if wanted.payload and not is_described:
+                rows = await self._queue_sql.fetch("signatures.sql", wanted.kinds or None)
+            declared = {row["kind"]: read_signature(row["signature"]) for row in rows}
+            self._last_fields = (wanted, FieldQuery(FieldTests(wanted, declared)))
+        return self._last_fields[1]
+
+    async def _possible_matches(
+        self, wanted: SearchFilter, candidates: list[JobId], limit: int, fields: FieldQuery
+    ) -> Sequence[Any]:
         tenant, without_tenant = self._tenants(wanted)
-        return await self._ids(
+        return await self._sql.fetch(
             "matches.sql",
             ids=candidates,
             limit=limit,
@@ -242,16 +291,10 @@ class JobSearch:
             ended_since=wanted.ended_since,
             ended_until=wanted.ended_until,
             as_of=wanted.as_of,
-            paths=[_array_literal(one.paths[0]) for one in fields],
-            texts=[one.match.as_text for one in fields],
-            jsons=[one.match.as_json for one in fields],
             substates=wanted.substates or None,
             worker=wanted.worker,
             queues=wanted.queues or None,
-            payload_fields=len(in_payload),
-            field_kinds=[one.kind for one in fields],
-            second_paths=[_second_path(one) for one in fields],
-            any_of_paths=any_of_paths or None,
+            **fields.parameters,
         )
 
     async def _ids(self, name: str, /, *args: Any, **named: Any) -> list[JobId]:
@@ -269,6 +312,9 @@ class RangeSearch(JobSearch):
 
     async def _id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
         return self._range
+
+    async def _above_all(self, wanted: SearchFilter, below: JobId | None) -> JobId:
+        return self._range[1]
 
 
 class WorkflowSearch(JobSearch):
@@ -311,16 +357,3 @@ def _matching(count: JobCount, wanted: SearchFilter) -> int:
     if wanted.due:
         return count.due
     return count.count - count.due
-
-
-def _second_path(comparison: Comparison) -> str | None:
-    """Formats the path that is compared in a job without the first one, if there is such a path."""
-    if len(comparison.paths) < 2:
-        return None
-    return _array_literal(comparison.paths[1])
-
-
-def _array_literal(items: tuple[str, ...]) -> str:
-    """Formats a PostgreSQL array. Paths differ in length, so they cannot be sent as one two-dimensional array."""
-    escaped = [item.replace("\\", "\\\\").replace('"', '\\"') for item in items]
-    return "{" + ",".join(f'"{item}"' for item in escaped) + "}"

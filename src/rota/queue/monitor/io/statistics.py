@@ -144,12 +144,12 @@ class Statistics:
         rows = await self._sql.fetch("series.sql", scopes, kind, step_s, points)
         return Series(span, step_s, [Point(**row) for row in rows])
 
-    async def id_range(self, wanted: SearchFilter) -> tuple[JobId, JobId]:
+    async def id_range(self, wanted: SearchFilter, *, may_write: bool = True) -> tuple[JobId, JobId]:
         """Returns a range that has the id of every job that was created in the filter's time range."""
         (access,) = await self._sql.fetch("access.sql", None)
         if not access["readable"]:
             return ALL_IDS
-        if access["writable"]:
+        if access["writable"] and may_write:
             await self._catch_up()
         has_open = not ENDED.issuperset(wanted.possible_states)
         rows = await self._sql.fetch("id_bounds.sql", wanted.since, wanted.until, has_open, UNMEASURED_MAX)

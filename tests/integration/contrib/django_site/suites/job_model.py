@@ -1,7 +1,11 @@
 """Queries of the model `Job` in the manual's words, and the admin's page for a job."""
 
+from decimal import Decimal
+
+from django.apps import apps
 from django.contrib.auth.models import User
-from django.db import connection
+from django.core.exceptions import FieldError
+from django.db import connection, models
 from django.db.models import Case, Count, F, Max, Q, TextField, Value, When
 from django.db.models.functions import Coalesce, Upper
 from django.template import Context, Template
@@ -12,6 +16,7 @@ from shop.jobs import app
 
 from rota.contrib.django.console import console_urls
 from rota.contrib.django.models import Job
+from rota.queue.payloads.signatures import Field, Signature
 
 JOBS = """
     INSERT INTO rota.declared_kinds VALUES ('mail', '{emails}', '{}'), ('video', '{heavy,media}', '{}');
@@ -31,6 +36,10 @@ WITHOUT_GRANTS = """
     CREATE ROLE job_reader; GRANT USAGE ON SCHEMA rota TO job_reader; GRANT SELECT ON rota.jobs TO job_reader;
     GRANT SELECT ON django_session, auth_user, django_content_type TO job_reader;
     SET LOCAL search_path = rota, public; SET LOCAL ROLE job_reader"""
+
+
+@app.task(queue="sms")
+def notify(user=0, channel="sms", price: Decimal = Decimal(0)): ...
 
 
 class WithConsole:
@@ -83,6 +92,8 @@ class ManualsWords(WithJobs):
         self.assertEqual(Job.objects.aggregate(n=Count("id", filter=Q(state="running"))), {"n": 1})
         labelled = Job.objects.annotate(busy=Case(When(state="running", then=True), default=False))
         self.assertEqual(tasks(labelled.filter(busy=True)), ["moved"])
+        self.assertEqual(Job.objects.get(task="moved").state, "running")
+        self.assertEqual(Job.objects.values_list("state").get(task="moved"), ("running",))
 
     def test_a_query_leaves_its_arguments_unchanged(self):
         """A project may apply the same condition to a model of its own."""
@@ -103,8 +114,8 @@ class StoredValues(WithJobs):
     def test_the_stored_values_stay(self):
         self.assertEqual(Job.objects.get(state="leased").state, "leased")
         self.assertEqual(tasks(Job.objects.filter(queue=None)), ["mail", "undeclared", "video"])
-        self.assertEqual(tasks(Job.objects.filter(queue="emails")), ["moved"])
-        self.assertEqual(tasks(Job.objects.exclude(queue__startswith="e")), ["mail", "undeclared", "video"])
+        self.assertEqual(tasks(Job.objects.filter(queue="emails")), ["mail", "moved"])
+        self.assertEqual(tasks(Job.objects.exclude(queue__startswith="e")), ["undeclared", "video"])
         self.assertFalse({"task", "worker"} & Job.objects.values()[:1].get().keys())
 
     def test_a_projects_own_names_win(self):
@@ -125,6 +136,82 @@ class StoredValues(WithJobs):
         failed = execute(FAILED, {"json": "{}"})
         execute(WITHOUT_GRANTS)
         self.assertContains(self.client.get(f"/admin/rota/job/{failed}/change/"), "Declined")
+
+
+class Queues(WithJobs):
+    def test_a_job_that_names_no_queue_is_in_those_of_its_task(self):
+        jobs = Job.objects
+        self.assertEqual(tasks(jobs.filter(queue__in=["media", "default"])), ["undeclared", "video"])
+        self.assertEqual(tasks(jobs.exclude(queue="emails")), ["undeclared", "video"])
+        self.assertEqual(tasks(jobs.filter(pk__in=jobs.filter(queue="heavy"))), ["video"])
+        self.assertEqual(jobs.aggregate(n=Count("id", filter=Q(queue="emails"))), {"n": 2})
+
+    def test_the_project_knows_the_queue_before_a_worker_has_started(self):
+        app.sync.enqueue(notify, {}, conn=connection)
+        self.assertEqual(tasks(Job.objects.filter(queue="sms")), ["notify"])
+
+
+class Arguments(WithJobs):
+    def test_a_condition_on_the_json_is_refused_if_it_would_miss_jobs(self):
+        signature = Signature(Field(fields={"user": Field()}), "celery", positions=("user",))
+        execute("UPDATE rota.declared_kinds SET signature = %s WHERE kind = 'mail'", [signature.as_json()])
+        app.sync.enqueue(notify, {"user": 7, "channel": "push"}, conn=connection)
+        jobs = Job.objects
+        for missing in (
+            jobs.filter(payload__user=7),
+            jobs.exclude(payload__user__gt=7),
+            jobs.filter(payload__contains={"user": 7}),
+            jobs.filter(Q(task="notify") | Q(payload__user=7)),
+            jobs.filter(task="notify", payload__channel="sms"),
+            jobs.filter(payload__channel__in=["sms", "push"]),
+            jobs.filter(payload__price="9.9"),
+        ):
+            with self.assertRaisesRegex(FieldError, r"would miss jobs of .* app\.sync\.jobs\.list"):
+                list(missing)
+        for complete in (
+            jobs.filter(payload__user=7).filter(task="notify"),
+            jobs.filter(Q(task__in=["notify"], payload__user=7) | Q(task="other")),
+            jobs.filter(payload__channel="push"),
+            jobs.filter(payload__has_key="user"),
+            jobs.filter(Q(payload__kwargs__user=7) | Q(task="notify")),
+        ):
+            self.assertEqual(tasks(complete), ["notify"])
+
+    def test_the_admin_refuses_it(self):
+        self.client.force_login(User.objects.create_superuser("root"))
+        with self.assertLogs("django.security"):
+            self.assertEqual(self.client.get("/admin/rota/job/?payload__user=7").status_code, 400)
+
+
+class Relations(WithJobs):
+    """The project has models `Task` and `Worker` that refer to jobs."""
+
+    def model(self, name, /, **fields):
+        job = models.ForeignKey(Job, models.DO_NOTHING, db_constraint=False)
+        model = type(name, (models.Model,), {"__module__": "shop.models", "job": job, **fields})
+        self.addCleanup(apps.clear_cache)
+        self.addCleanup(apps.all_models["shop"].pop, name.lower())
+        with connection.schema_editor() as editor:
+            editor.create_model(model)
+        return model
+
+    def test_the_name_of_a_relation_is_not_translated(self):
+        row = self.model("Task").objects.create(job=Job.objects.get(kind="video"))
+        self.model("Worker", name=TextField(primary_key=True)).objects.create(name="ann", job=row.job)
+        for condition in ({"task": row}, {"task": str(row.pk)}, {"task__isnull": False}, {"worker__pk": "ann"}):
+            self.assertEqual(tasks(Job.objects.filter(**condition)), ["video"])
+        self.assertEqual(Job.objects.aggregate(Count("task")), {"task__count": 1})
+        for condition, fix in (({"task": "mail"}, "kind="), ({"worker__in": ["host:1"]}, "leased_by=")):
+            with self.assertRaisesRegex(FieldError, fix):
+                Job.objects.filter(**condition)
+
+    def test_a_query_from_the_other_side_finds_the_state_and_refuses_the_queue(self):
+        rows = self.model("Task").objects
+        rows.create(job=Job.objects.get(kind="moved"))
+        self.assertEqual(rows.filter(job__state="running").count(), 1)
+        self.assertEqual(rows.filter(job__in=Job.objects.filter(queue="emails")).count(), 1)
+        with self.assertRaisesRegex(FieldError, "job__in="):
+            rows.filter(job__queue="emails").count()
 
 
 class AdminPage(TestCase):

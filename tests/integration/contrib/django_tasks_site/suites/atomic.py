@@ -279,6 +279,7 @@ class Atomic(unittest.TestCase):
         add.enqueue("y", "x")
         for task in copies:
             assert ids(task=task, payload={"a": "x", "b": "y"}) == added
+        assert ids(task="store.tasks.add", payload={"a": "x", "b": "y"}) == ids(payload={"a": "x", "b": "y"}) == added
         assert ids(task="store.tasks.add@Mail.Out", payload={"a": "x"}) == added[1:2]
         with pytest.raises(rota.SettingsError, match="no argument 'context'"):
             ids(task=third_time, payload={"context": 1})

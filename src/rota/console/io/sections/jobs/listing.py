@@ -22,6 +22,7 @@ from rota.console.views import LIVE_S, Page, Redirect
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, Action
+from rota.queue.monitor.fields import FilterError
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch, WorkflowSearch
 from rota.queue.monitor.overview import JobCount, counted_at
@@ -71,7 +72,10 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
 
     async def search(database: Database) -> tuple[SearchPage, list[ListedJob]]:
         jobs = (WorkflowSearch if params.workflows else JobSearch)(database, call.user.viewer, spawn=call.spawn)
-        page = await jobs.page(wanted, limit=params.limit, below=below)
+        try:
+            page = await jobs.page(wanted, limit=params.limit, below=below)
+        except FilterError as error:
+            raise Problem(400, str(error), field=error.field) from None
         inspector = inspector_of(call, database)
         previews, waits = await inspector.previews(page.jobs), await inspector.waits(page.jobs)
         substates, queues = await inspector.substates(page.jobs), await inspector.queues(page.jobs)

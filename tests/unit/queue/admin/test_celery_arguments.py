@@ -2,6 +2,8 @@
 
 import functools
 import uuid
+from datetime import UTC, datetime
+from decimal import Decimal
 
 import pytest
 from celery import Celery, shared_task
@@ -55,7 +57,6 @@ def test_a_shared_task_is_one_task(celery):
         ([7], {"serializer": "pickle"}, "not JSON"),
         ([7], {"argsrepr": "(secret)"}, "hidden"),
         (["7" * 70_000], {}, "too large"),
-        ([uuid.UUID(int=7)], {}, "Celery's own encoding"),
     ],
 )
 def test_an_argument_that_cannot_be_compared_is_an_error(celery, args, options, reason):
@@ -66,6 +67,17 @@ def test_an_argument_that_cannot_be_compared_is_an_error(celery, args, options, 
     with pytest.raises(rota.SettingsError, match=reason):
         count(mail, user=7)
     assert app.sync.jobs.count(task=mail) == 1
+
+
+def test_values_in_celerys_own_encoding_and_defaults_are_compared(celery):
+    @celery.task(shared=False)
+    def bill(account, price, at, lang="en"): ...
+
+    bill.delay(uuid.UUID(int=0xAB), Decimal("9.90"), at=datetime(2027, 1, 5, 9, tzinfo=UTC))
+    equal = {"account": uuid.UUID(int=0xAB).hex.upper(), "price": 9.9, "at": "2027-01-05T10:00+01:00", "lang": "en"}
+    assert count(bill, **equal) == 1
+    for name, other in {"account": uuid.UUID(int=1), "price": 99, "at": "2027-01-05T09:00+01:00", "lang": "de"}.items():
+        assert count(bill, **equal | {name: other}) == 0
 
 
 def test_positions_behind_a_decorator_are_not_guessed(celery):
