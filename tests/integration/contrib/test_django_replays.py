@@ -105,3 +105,39 @@ assert len(mails) == len(set(mails)) == 8, mails
 
 def test_a_task_of_django_is_enqueued_once(shop):
     run(shop, "-c", TASKS_PROGRAM)
+
+
+OWN_RECORDS_PROGRAM = """
+import asyncio, django
+django.setup()
+from django.db import transaction
+from rota.contrib.django import make_app
+from rota.testing import drain
+
+app = make_app()
+listener = app.sync.enqueue("listener")
+
+@app.job("flow", max_tries=1)
+def flow(ctx):
+    with transaction.atomic():
+        app.sync.send(listener, "chat", 1)
+    ctx.sleep("first", 3600)
+    batch = app.sync.enqueue_batch([app.new("part")])
+    with transaction.atomic():
+        assert app.sync.batch_status(batch.id).open
+        ctx.progress(0.5)
+        app.sync.webhooks.emit("order.paid")
+        app.sync.send(listener, "chat", 2)
+        transaction.set_rollback(True)
+
+app.sync.webhooks.add("https://example.com/hooks")
+job = app.sync.enqueue(flow)
+asyncio.run(drain(app, for_s=3700))
+assert app.sync.status(job).state == "done", app.sync.status(job).error
+"""
+
+
+def test_a_message_to_a_committed_job_follows_the_transaction_of_its_task(shop, psql):
+    run(shop, "-c", OWN_RECORDS_PROGRAM)
+    assert psql(shop, "SELECT value FROM rota.messages") == "1"
+    assert psql(shop, "SELECT count(*) FROM rota.webhook_event_deliveries") == "0"

@@ -53,6 +53,17 @@ async def test_a_target_added_by_sql_to_a_running_worker_gets_a_signed_request(a
 
 
 @pytest.mark.ci
+async def test_a_target_that_a_long_transaction_changes_holds_up_no_delivery(app, receiver):
+    locked, other = [await app.webhooks.add(receiver.url(name)) for name in "ab"]
+    await sql(app, "UPDATE rota.webhook_targets SET failures = 1")
+    async with working(app), (await app._database()).transaction() as conn:
+        await conn.execute("UPDATE rota.webhook_targets SET description = 'new' WHERE id = $1", locked.id)
+        await app.webhooks.emit("ping")
+        await reach(app, other, "delivered")
+        await drained(app)
+
+
+@pytest.mark.ci
 async def test_old_secrets_sign_until_their_overlap_ends(app, receiver):
     target = await app.webhooks.add(receiver.url("a"))
     secrets = [target.secret]

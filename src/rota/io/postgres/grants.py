@@ -70,6 +70,7 @@ _PRIVILEGES: Final = {
             runner_devices runner_nonces pairing_codes pool_credentials runner_audit disabled_organisations
             runner_connections machine_failures failing_machines retention_periods""",
         "SELECT ON": "jobs pauses queue_pauses retention runner_credits connected_runners session_callers steps",
+        "INSERT ON": "pending_cancels",
         _CALL: "wake_session_callers has_timed_out",
     },
     Use.CONSOLE: {
