@@ -35,7 +35,8 @@ APP_CALLS_WITH_A_KEY = {"find", "signal", "send"}
 
 def job(caller, key, payload="[1]", kind="work"):
     tenant, _, inherited = caller.partition(" ")
-    return NewJob(kind, payload, tenant=tenant or None, dedupe=key, _tenant_from=UNKNOWN_ID if inherited else None)
+    origin = UNKNOWN_ID if inherited else None
+    return NewJob(kind, payload, tenant=tenant or None, dedupe=key, delay_s=key.wait_s, _tenant_from=origin)
 
 
 def quietly(target):
@@ -210,7 +211,7 @@ async def connect(stored, pool_of):
 async def add_in_sql(conn, tenant, scope="open"):
     return await conn.fetchval(
         "SELECT id FROM rota.enqueue('work', '[1]', tenant => $1, dedupe_key => 'k', dedupe_scope => $2, "
-        "dedupe_window_s => CASE $2 WHEN 'throttle' THEN 60 END)",
+        "dedupe_window_s => CASE $2 WHEN 'throttle' THEN 60 END, delay_s => 1)",
         tenant,
         scope,
     )

@@ -26,17 +26,19 @@ from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.client.io import joining
 from rota.queue.conditions import checked_hold
 from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
-from rota.queue.key_sharing import batch_with_tasks, id_for_tenant, other_task_problem, with_task, with_tasks
 from rota.queue.new_job import (
     NO_TENANT,
     JobOptions,
     batch_id_of,
+    batch_with_tasks,
     checked,
     checked_start,
     following,
     inheriting,
     job_id_of,
     key_of,
+    with_task,
+    with_tasks,
 )
 from rota.queue.payloads.codec import check_text
 from rota.reflection.lazy_attribute import lazy_attribute
@@ -74,6 +76,7 @@ lazy from rota.queue.client.io.streams import NextItems, read_stream, read_strea
 lazy from rota.queue.io.batch_results import read_results
 lazy from rota.queue.io.statements import queue_statements
 lazy from rota.queue.io.store import Store
+lazy from rota.queue.key_sharing import id_for_tenant, other_task_problem
 lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.recorder import StatsRecorder
 lazy from rota.queue.monitor.overview import Viewer
@@ -577,7 +580,8 @@ class App(Declarations):
         """
         job = self.new(kind, payload, **options)
         backend, (job,) = self._prepare([job])
-        return with_task(await backend.enqueue(job, conn=conn), job)
+        added = await backend.enqueue(job, conn=conn)
+        return added if added.created else with_task(added, job)
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
         """Adds many jobs atomically. This is much faster than adding them one by one, and raises the same errors.
@@ -1282,7 +1286,8 @@ class SyncApp:
         """Adds one job to the queue. See `App.enqueue`."""
         job = self._app.new(kind, payload, **options)
         backend, (job,) = self._app._prepare([job])
-        return with_task(backend.enqueue_sync(job, conn=conn), job)
+        added = backend.enqueue_sync(job, conn=conn)
+        return added if added.created else with_task(added, job)
 
     def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any = None) -> list[Enqueued]:
         """Adds many jobs atomically. See `App.enqueue_many`."""

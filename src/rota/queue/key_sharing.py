@@ -4,14 +4,11 @@
 """
 
 import json
-from collections.abc import Sequence
 from typing import Final, NamedTuple, Self
-
-from msgspec import structs
 
 from rota.errors import EnqueueError
 from rota.model.ids import JobId
-from rota.queue.job import Dedupe, Enqueued, EnqueuedBatch, FoundJob, NewJob
+from rota.queue.job import Dedupe, Enqueued, FoundJob, NewJob
 
 KEY_ADVICE: Final = (
     "Keys are global: put the tenant in the key, or give every enqueue of shared work tenant=rota.NO_TENANT"
@@ -55,21 +52,6 @@ def id_for_tenant(found: FoundJob, key: Dedupe, tenant: str | None) -> JobId:
             "key. To find the job of any tenant, call app.find(key, tenant=rota.NO_TENANT)."
         )
     return found.id
-
-
-def with_task(added: Enqueued, job: NewJob) -> Enqueued:
-    """Makes the result of a duplicate record the task that was enqueued, unless it has one."""
-    return added if added.created or added._task else structs.replace(added, _task=job.kind)
-
-
-def with_tasks(added: Sequence[Enqueued], jobs: Sequence[NewJob]) -> list[Enqueued]:
-    """Like `with_task`, for the results of several jobs."""
-    return list(map(with_task, added, jobs, strict=True))
-
-
-def batch_with_tasks(batch: EnqueuedBatch, jobs: Sequence[NewJob]) -> EnqueuedBatch:
-    """Like `with_task`, for the jobs of a batch."""
-    return EnqueuedBatch(batch.id, with_tasks(batch.jobs, jobs))
 
 
 def other_task_problem(added: Enqueued, kind: str) -> str | None:

@@ -23,7 +23,7 @@ from rota.queue.arguments.metadata import with_metadata
 from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import DELAY_S_MAX, FIRST, LAST, as_uuid, checked_option, is_number
 from rota.queue.conditions import KeyLimit, checked_conditions
-from rota.queue.job import ClaimedJob, Dedupe, Enqueued, NewJob, OnDuplicate, Scope
+from rota.queue.job import ClaimedJob, Dedupe, Enqueued, EnqueuedBatch, NewJob, OnDuplicate, Scope
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.merging import has_list, merge_class_of, stored_rules
 from rota.queue.payloads.note import parse_notes
@@ -295,6 +295,21 @@ def following(follow_up: NewJob, jobs: Iterable[NewJob]) -> NewJob:
     if follow_up._tenant_from is None or all(job.tenant in (None, follow_up.tenant) for job in jobs):
         return follow_up
     return structs.replace(follow_up, tenant=None, _tenant_from=None)
+
+
+def with_task(added: Enqueued, job: NewJob) -> Enqueued:
+    """Makes the result of a duplicate record the task that was enqueued, unless it has one."""
+    return added if added.created or added._task else structs.replace(added, _task=job.kind)
+
+
+def with_tasks(added: Sequence[Enqueued], jobs: Sequence[NewJob]) -> list[Enqueued]:
+    """Like `with_task`, for the results of several jobs."""
+    return list(map(with_task, added, jobs, strict=True))
+
+
+def batch_with_tasks(batch: EnqueuedBatch, jobs: Sequence[NewJob]) -> EnqueuedBatch:
+    """Like `with_task`, for the jobs of a batch."""
+    return EnqueuedBatch(batch.id, with_tasks(batch.jobs, jobs))
 
 
 def checked_follow_up(job: NewJob) -> NewJob:

@@ -164,10 +164,12 @@ BEGIN
         PERFORM FROM :"schema".add_jobs(split.jobs, split.payloads, NULL);
     END IF;
     IF split.later_payloads IS NOT NULL THEN
-        -- An invalid follow-up must fail this transaction, so they are added without their keys and rolled back.
+        -- An invalid follow-up must fail this transaction, so they are added without the job's key and rolled back.
         BEGIN
             PERFORM FROM :"schema".add_jobs(
-                ARRAY(SELECT jsonb_populate_record(NULL:: :"schema".new_job, f - '{dedupe_key,dedupe_scope,dedupe_window_s}'::text[])
+                ARRAY(SELECT jsonb_populate_record(NULL:: :"schema".new_job, CASE
+                          WHEN f ->> 'dedupe_key' = job.dedupe_key AND f ->> 'dedupe_scope' = 'open'
+                          THEN f - '{dedupe_key,dedupe_scope}'::text[] ELSE f END)
                       FROM unnest(split.later_jobs) AS f),
                 split.later_payloads, NULL);
             RAISE SQLSTATE 'RT000';

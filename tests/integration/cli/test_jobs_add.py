@@ -38,6 +38,9 @@ def test_the_options_reach_the_job(rota, psql):
     stored = f'{job["id"]}|{{"n": 12345678901234567890}}|-5|acme|k|9|t'
     assert job["created"] and psql(rota.dsn, f"SELECT {columns} FROM rota.jobs") == stored
     assert rota(*args).out == f"{job['id']} holds this key, so no job was added\n"
+    refused(rota(*(arg.replace("acme", "globex") for arg in args)), "put the tenant in the key", status=1)
+    other_task = (arg.replace("hello", "other") for arg in args if arg not in ("--app", "shop"))
+    assert "of the task hello holds this key" in rota(*other_task, "--wait").err
 
 
 def test_the_program_from_the_setting_validates_jobs_and_runs_them(rota, psql):

@@ -37,6 +37,14 @@ async def test_a_task_with_a_required_argument_is_added_and_runs(app, site):
     assert await app.result(added.json()["id"]) == 42
 
 
+@pytest.mark.ci
+async def test_the_key_of_another_tenant_is_refused(app, site):
+    await app.enqueue("double", {"number": 21}, tenant="acme", dedupe=rota.open_key("k"))
+    client = await site.client("operator")
+    refused = await client.post("/api/jobs", json=JOB | {"tenant": "globex", "dedupe_key": "k"})
+    assert (refused.status_code, refused.json()["field"]) == (400, "dedupe_key")
+
+
 @pytest.mark.soak
 async def test_the_form_adds_and_copies_a_job_with_options(app, site):
     first, second = await app.enqueue("other"), await app.enqueue("other")

@@ -444,9 +444,9 @@ def test_a_job_that_the_middleware_leaves_alone_is_unchanged(app):
     assert rows() == before
 
 
-@pytest.mark.parametrize(("chosen", "shared"), [("acme", None), ("globex", "globex")])
-def test_a_tenant_that_the_middleware_changes_no_longer_counts_as_inherited(app, chosen, shared):
-    """A job loses only an inherited tenant when it stands in for another tenant's duplicate."""
+@pytest.mark.parametrize(("chosen", "tenant", "state"), [("acme", None, "done"), ("globex", "globex", "failed")])
+def test_a_tenant_that_the_middleware_changes_no_longer_counts_as_inherited(app, chosen, tenant, state):
+    """Only a job with an inherited tenant can stand in for another tenant's duplicate."""
 
     @app.job
     def rebuild(ctx): ...
@@ -464,8 +464,10 @@ def test_a_tenant_that_the_middleware_changes_no_longer_counts_as_inherited(app,
     with in_memory(app) as queue:
         app.sync.enqueue(start, tenant="acme")
         queue.sync.drain()
-        app.sync.enqueue(rebuild, dedupe=rota.queued_key("index"), tenant="initech")
-        assert [job.tenant for job in queue.assert_enqueued(rebuild)] == [shared]
+        second = app.sync.enqueue(start, tenant="initech")
+        queue.sync.drain(reraise=False)
+        assert app.sync.status(second).state == state
+        assert [job.tenant for job in queue.assert_enqueued(rebuild)] == [tenant]
 
 
 def test_enqueue_middleware_that_does_not_yield_raises(app):

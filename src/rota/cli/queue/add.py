@@ -253,9 +253,18 @@ async def _enqueue(
             async with store.database.transaction() as conn:
                 for start in range(0, len(jobs), CHUNK_JOBS):
                     chunk = jobs[start : start + CHUNK_JOBS]
-                    added += await app.enqueue_many(chunk, conn=conn)
+                    try:
+                        added += await app.enqueue_many(chunk, conn=conn)
+                    except EnqueueError as error:
+                        raise EnqueueError(str(error).removeprefix("rota: ")) from None
                     advance(len(chunk))
         if wait:
+            for answer in () if added[0].created else (await store.results([added[0].id])).values():
+                if answer.kind != jobs[0].kind:
+                    raise EnqueueError(
+                        f"Job {added[0].id} of the task {answer.kind} holds this key, so no job was added and there "
+                        "is no result to wait for. Put the task's name in the key."
+                    )
             await _print_result(store, added[0], as_json=as_json)
             return
         # A job is cancelled at once if one that it runs after has already ended without success.

@@ -22,11 +22,11 @@ from rota.io.postgres.database import statement
 from rota.io.postgres.statements import Statements
 from rota.queue.client.io import joining
 from rota.queue.job import NewJob, throttle_key
-from rota.queue.key_sharing import KEY_ADVICE
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings.django_setting import django_settings_module
 from rota.settings.loading import broker_address, load
 from rota.worker.io.execution.current import CURRENT
+lazy from rota.queue.key_sharing import KEY_ADVICE
 
 OUTAGE_S: Final = 300.0
 """How long a task or a schedule waits for an unavailable database: the default lease."""

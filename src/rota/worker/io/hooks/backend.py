@@ -9,8 +9,7 @@ from msgspec import structs
 
 from rota.queue.declarations.registry import Registry
 from rota.queue.job import Enqueued, EnqueuedBatch, NewJob
-from rota.queue.key_sharing import with_tasks
-from rota.queue.new_job import checked_follow_up
+from rota.queue.new_job import checked_follow_up, with_tasks
 from rota.queue.recorded_calls import Enqueue, Reply
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.hooks.enqueueing import Enqueueing

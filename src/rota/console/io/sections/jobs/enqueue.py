@@ -25,6 +25,7 @@ from rota.queue.arguments.option_fields import JOB_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow
+from rota.queue.key_sharing import KEY_ADVICE
 from rota.queue.payloads.edits import edited
 from rota.queue.payloads.noted import noted
 
@@ -97,7 +98,8 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     try:
         enqueued = await Store(call.database).enqueue(job)
     except asyncpg.DataError as error:
-        raise Problem(400, str(error).removeprefix("rota: "), field="payload") from None
+        field = "dedupe_key" if KEY_ADVICE in str(error) else "payload"
+        raise Problem(400, str(error).removeprefix("rota: "), field=field) from None
     call.audit["id"] = str(enqueued.id)
     return EnqueuedJob(enqueued.id, enqueued.created)
 
