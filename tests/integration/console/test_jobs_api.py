@@ -177,7 +177,7 @@ async def test_large_values_and_long_logs_stay_off_the_page(site):
 @pytest.mark.ci
 async def test_unusual_stored_values_are_shown(site):
     app, client = site.app, await site.client()
-    sql = "SELECT id FROM rota.enqueue('odd', $1::jsonb)"
+    sql = "SELECT rota.add_plain_job('odd', $1::jsonb, 0, NULL)"
     for payload in ("[" * 3000 + "]" * 3000, "1" * 5000, "null", '"text"'):
         job_id = (await query(app, sql, payload))[0][0]
         await query(app, "UPDATE rota.open_jobs SET run_after = 'infinity', progress = payload WHERE id = $1", job_id)

@@ -157,7 +157,8 @@ async def test_bad_input_gets_an_error_that_names_the_field(site, app):
 async def test_pages_show_whatever_sql_can_store(site, app, migrated_dsn, psql):
     target = await app.webhooks.add(UNUSED_URL)
     psql(migrated_dsn, "UPDATE rota.webhook_targets SET url = 'http://[malformed?token-in-path'")
-    psql(migrated_dsn, "SELECT rota.emit_event('deep', (repeat('[', 3000) || repeat(']', 3000))::jsonb)")
+    data = "(repeat('[', 3000) || repeat(']', 3000))::jsonb"
+    psql(migrated_dsn, f"SELECT rota.webhook_fan_out('deep', {data}, NULL, rota.webhook_subscribers('deep', NULL))")
     viewer, (delivery,) = await site.client("viewer"), await app.webhooks.deliveries(target)
     page = await viewer.get(f"/webhooks/deliveries/{delivery.id}")
     assert page.status_code == 200 and "http://[malformed/…" in page.text

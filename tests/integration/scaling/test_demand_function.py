@@ -96,7 +96,7 @@ async def test_it_equals_the_running_jobs_plus_what_claims_can_take(queue):
                         name,
                         random.randint(1, 5),
                         tenant=random.choice([None, "a", "b", "c", "D"]),
-                        priority=random.choice([0, 0, -(2**31), 2**31 - 1]),
+                        priority=random.choice([0, 0, 1 - 2**31, 2**31 - 1]),
                         delay_s=random.choice([0, 0, 3600]),
                     )
                 running[name] = await claim(bench, name, random.randint(1, 6))
