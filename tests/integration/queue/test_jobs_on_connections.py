@@ -255,8 +255,8 @@ async def test_the_connection_selects_one_of_several_databases(dsn, outside):
     app = rota.App(settings=rota.Settings(databases={"eu": "embedded:/unused/eu", "us": "embedded:/unused/us"}))
     app.tenant_database(lambda _: "eu")
     async with await psycopg.AsyncConnection.connect(dsn) as conn:
-        assert (await app.find(KEY, conn=conn)).id == (await app.on("us").status(job, conn=conn)).id == job.id
-        assert await app.jobs.count(tenant="acme", conn=conn) == 1
+        assert (await app.find(KEY, conn=conn)).id == (await app.status(job, conn=conn)).id == job.id
+        assert await app.jobs.count(task="remind", conn=conn) == 1
         assert await app.cancel(job, conn=conn) == "cancelled"
 
 
