@@ -2,7 +2,7 @@
 
 from random import Random
 
-from rota.queue.io.periods import StoredPeriods
+from rota.retention.io.stored import StoredPeriods
 from rota.worker.io.pruner import Pruner, wishes_of
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 from bench.fleet.deployment import Deployment, Used
 from bench.fleet.workloads import ended_jobs
 from bench.report import NotMeasured
-from rota.queue.io.periods import StoredPeriods
+from rota.retention.io.stored import StoredPeriods
 from rota.worker.io.pruner import Pruner, wishes_of
 
 BATCH: Final = 1000

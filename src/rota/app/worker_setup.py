@@ -20,8 +20,8 @@ from rota.model.metrics import ExecStats
 from rota.objects.store import ObjectStore
 from rota.queue.declarations.queues import WEBHOOK_QUEUE, roles_of
 from rota.queue.fleet.declared_kinds import DeclaredKind, declared_kinds
-from rota.queue.history.periods import given_s
 from rota.queue.monitor.io.recorder import StatsRecorder
+from rota.retention.periods import given_s
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.settings import Settings, django_setting
 from rota.settings.shared import shared_values

@@ -1,6 +1,6 @@
 -- The retention periods, and what is kept of a deleted job because other jobs, or a manual retry, may still ask for it.
 
--- The periods that processes have asked for. The longest of a setting and a kind applies. See rota.queue.history.periods.
+-- The periods that processes have asked for. The longest of a setting and a kind applies. See rota.retention.periods.
 CREATE TABLE :"schema".retention_periods (
     setting             text             NOT NULL,
     kind                text             NOT NULL,  -- empty for the whole database

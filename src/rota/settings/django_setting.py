@@ -91,7 +91,7 @@ def project_folder() -> Path | None:
     module_file = getattr(sys.modules.get(django_settings_module() or ""), "__file__", None)
     # The settings may be in a folder below it, such as `src`, or be installed elsewhere.
     above_settings = Path(module_file).parents if module_file else ()
-    for folder in (*above_settings, *sys.path):
+    for folder in (*map(str, above_settings), *sys.path):
         if os.path.isfile(os.path.join(folder, "manage.py")):
             return Path(os.path.realpath(folder))
     return None

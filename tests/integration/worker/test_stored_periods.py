@@ -1,4 +1,4 @@
-"""Every process deletes by the periods in the database. tests/unit/queue/history/test_periods.py has the rules."""
+"""Every process deletes by the periods in the database. tests/unit/retention/test_periods.py has the rules."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -7,8 +7,8 @@ import pytest
 from rota.console.access import User
 from rota.console.accounts.io.audit import AuditLog
 from rota.io.postgres.database import Database, Target
-from rota.queue.history.periods import CONFIRM_EVERY_S, GONE_S, wish
-from rota.queue.io.periods import StoredPeriods
+from rota.retention.io.stored import StoredPeriods
+from rota.retention.periods import CONFIRM_EVERY_S, GONE_S, wish
 from rota.runners.gateway.io.retention import Retention
 from rota.settings import Settings
 

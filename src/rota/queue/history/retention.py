@@ -1,6 +1,6 @@
 """Retention: how long ended jobs are kept, by kind and by whether they failed.
 
-Every worker applies the periods that `rota.queue.history.periods` has stored for all kinds.
+Every worker applies the periods that `rota.retention.periods` has stored for all kinds.
 Pruning resumes each rule where it last stopped, to avoid scanning the deleted range again.
 """
 
@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from rota.queue.history.periods import WHOLE_DATABASE
+from rota.retention.periods import WHOLE_DATABASE
 
 SCAN_ROWS: Final = 20_000
 """Roughly the most ended jobs that one statement scans. A kind with a short retention is mixed among all others."""

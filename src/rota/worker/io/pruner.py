@@ -22,12 +22,12 @@ from rota.io.clock import lease_clock
 from rota.io.health.housekeeping import HousekeepingFailures
 from rota.io.postgres.chunks import SIZE_MAX, Chunks
 from rota.queue.declarations.kind_settings import KEEP_S_MAX, KindSettings
-from rota.queue.history.periods import WHOLE_DATABASE, Wish, wish
 from rota.queue.history.retention import Pruned, Rule, rules
-from rota.queue.io.periods import StoredPeriods
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.monitor.io.statistics import Statistics
+from rota.retention.io.stored import StoredPeriods
+from rota.retention.periods import WHOLE_DATABASE, Wish, wish
 
 WORKER_PERIODS: Final = ("keep_days", "keep_failed_days", "webhook_keep_days")
 """The retention settings of a worker."""

@@ -52,14 +52,14 @@ from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS, ServerFacts, kin
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.servers import Server
-from rota.queue.history.periods import Wish
 from rota.queue.history.tries import TryEnd
-from rota.queue.io.periods import StoredPeriods
 from rota.queue.io.store import Store
 from rota.queue.job import Finish
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.queue.periodic import Declared
+from rota.retention.io.stored import StoredPeriods
+from rota.retention.periods import Wish
 from rota.settings import WEBHOOK_KIND
 from rota.settings.fields import ForkMode
 from rota.version import __version__

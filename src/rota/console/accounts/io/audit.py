@@ -9,8 +9,8 @@ from rota.console.accounts.audit import AuditPage, Entry, clean_details, storabl
 from rota.console.accounts.io.statements import statements
 from rota.console.accounts.records import Identity
 from rota.io.postgres.database import Database
-from rota.queue.history.periods import given_s, wish
-from rota.queue.io.periods import StoredPeriods
+from rota.retention.io.stored import StoredPeriods
+from rota.retention.periods import given_s, wish
 
 SETTING: Final = "console_audit_days"
 ID_MAX: Final = 2**63 - 1

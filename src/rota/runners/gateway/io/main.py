@@ -28,7 +28,7 @@ from rota.io.net.tls import trusted_gateways
 from rota.io.postgres.database import STANDBY, Database, Target
 from rota.io.postgres.listener import Listener
 from rota.io.postgres.migrate import complete_grants
-from rota.queue.history.periods import CONFIRM_EVERY_S, given_s
+from rota.retention.periods import CONFIRM_EVERY_S, given_s
 from rota.runners.gateway.core import events
 from rota.runners.gateway.core.admission import Rules
 from rota.runners.gateway.core.machine import Gateway

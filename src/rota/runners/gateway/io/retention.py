@@ -11,8 +11,8 @@ from typing import Final
 from rota.io.clock import lease_clock
 from rota.io.postgres.chunks import Chunks
 from rota.io.postgres.database import Database
-from rota.queue.history.periods import WHOLE_DATABASE, wish
-from rota.queue.io.periods import StoredPeriods
+from rota.retention.io.stored import StoredPeriods
+from rota.retention.periods import WHOLE_DATABASE, wish
 from rota.runners.gateway.io.tables import GatewayTables
 
 NONCE_S: Final = 600.0

@@ -18,7 +18,7 @@ from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page
 from rota.errors import DatabaseError
 from rota.formats.units import DAY_S
-from rota.queue.history.periods import CONFIRM_EVERY_S
+from rota.retention.periods import CONFIRM_EVERY_S
 
 section = Section("Audit log", shared=True)
 

@@ -1,4 +1,4 @@
-"""Stores the retention periods of a process, and reads those that apply. `rota.queue.history.periods` decides."""
+"""Stores the retention periods of a process, and reads those that apply. `rota.retention.periods` decides."""
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -9,8 +9,8 @@ from msgspec.structs import astuple, replace
 
 from rota.formats.units import DAY_S
 from rota.io.postgres.database import Database
-from rota.queue.history.periods import CONFIRM_EVERY_S, WHOLE_DATABASE, Origin, Period, Wish, changes, longest, wish
-from rota.queue.io.statements import queue_statements
+from rota.io.postgres.statements import Statements
+from rota.retention.periods import CONFIRM_EVERY_S, WHOLE_DATABASE, Origin, Period, Wish, changes, longest, wish
 
 
 class StoredPeriods:
@@ -23,7 +23,7 @@ class StoredPeriods:
     """
 
     def __init__(self, database: Database, wishes: Callable[[], Iterable[Wish]], *, is_worker: bool = False) -> None:
-        self._sql = queue_statements(database)
+        self._sql = Statements(database, "rota.retention.io.sql")
         self._wishes = wishes
         self._is_worker = is_worker
         self._has_stored = False

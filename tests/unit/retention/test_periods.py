@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 
-from rota.queue.history.periods import (
+from rota.retention.periods import (
     CONFIRM_EVERY_S,
     GONE_S,
     UPGRADE_WAIT_S,

@@ -1,0 +1,1 @@
+"""The retention periods that the database stores for workers, gateways and consoles."""
