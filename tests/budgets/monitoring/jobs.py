@@ -49,7 +49,7 @@ QUEUED = f"""
 RUNNING = f"""
     INSERT INTO rota.open_jobs (id, created_at, run_after, kind, tenant, payload, state, lease_epoch, tries, leased_by,
                                 started_at, heartbeat_at, lease_until)
-    SELECT id, at, at, kind, tenant, '{{}}', 'leased', 1, 1, 'worker' || n / 50,
+    SELECT id, at, at, kind, tenant, jsonb_build_object('n', n), 'leased', 1, 1, 'worker' || n / 50,
            at, at - interval '1 microsecond', at + interval '1 day'
     FROM ({_jobs("90 minutes", "70 minutes", "a")}) AS job"""
 WORKERS = f"""

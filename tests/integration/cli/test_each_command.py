@@ -19,6 +19,7 @@ from rota.queue.new_job import build_job
 from rota.queue.payloads.noted import decoder, noted
 from rota.queue.periodic import Declared, PutPeriodic
 from rota.runners.agent.io.pause import is_paused
+from tests.integration.queue.admin.seeding import DECLARE
 from tests.integration.rota_calls import at
 from tests.integration.waiting import HOLDER, Run
 
@@ -71,6 +72,7 @@ def test_jobs_are_found_moved_cancelled_and_deleted_by_a_filter(rota, dsn):
     add_schedule_of_the_code(dsn, "report")
     (report,) = rota.ids()
     seven, eight = add(dsn, NewJob("mail", '{"user": 7}'), NewJob("mail", '{"user": 8}'))
+    at(dsn, lambda store: store.database.fetch(DECLARE))
     assert rota.ids("--payload user=7 --since 1h") == [seven]
     assert rota.ids("--older 1h") == []
     rota("jobs move --payload user=8 --to-queue slow --yes")

@@ -14,7 +14,7 @@ from rota.console.io.sections.jobs.bulk_actions import NewBulkAction
 from rota.queue.admin.io import bulk_runner
 from rota.queue.monitor.io import search
 from tests.integration.console.sites import MARKUP, PREFIX, eventually, serving, text_of
-from tests.integration.queue.admin.seeding import add, add_log, one, query, state_of, states
+from tests.integration.queue.admin.seeding import DECLARE, add, add_log, one, query, state_of, states
 
 
 @dataclass
@@ -67,6 +67,7 @@ async def test_filters_select_jobs_as_people_write_them(site):
     child = await one(app, parent=failed)
     batch = await app.enqueue_batch([app.new("part")])
     fingerprint = (await client.get(f"/api/jobs/{failed}")).json()["runs"][0]["fingerprint"]
+    await query(app, DECLARE)
     tomorrow = datetime.now(UTC) + timedelta(days=1)
     for params, expected in [
         ({"kind": ["mail", "leased"]}, [running, failed]),
@@ -100,6 +101,7 @@ async def test_a_bounded_search_says_how_far_it_looked_and_goes_on(site, monkeyp
     monkeypatch.setattr(search, "EXAMINED_MAX", 60)
     needle, client = await one(site.app, payload={"id": 7}), await site.client()
     await add(site.app, count=100)
+    await query(site.app, DECLARE)
     page = await client.get("/jobs", params={"payload": "id=7"})
     assert "No match so far" in page.text and "Searched 60 jobs back to 2" in text_of(page)
     further = re.search(r'href="([^"]+)" rel="next">Search further', page.text)[1]
@@ -195,6 +197,7 @@ async def test_markup_stays_text_on_every_page(site):
     await query(
         app, "UPDATE rota.open_jobs SET leased_by = $1, progress = jsonb_build_object('text', $1::text)", MARKUP
     )
+    await query(app, DECLARE)
     wanted = {"kind": [MARKUP], "tenant": MARKUP, "payload": [f"a={MARKUP}"]}
     bulk = await finished(client, await client.post("/api/bulk-actions", json={"action": "retry", **wanted}))
     for path, params in [
@@ -226,6 +229,7 @@ async def test_contents_need_the_payload_right_and_for_a_tenant_its_own_job(site
         parts = [f"/api/jobs/{done}/{part}" for part in ("payload", "result", "log")]
         for path in (*parts, f"/jobs/{done}/log", f"/jobs/new?copy={done}"):
             assert (await client.get(path)).status_code == 403, path
+    await query(app, DECLARE)
     assert await listed(acme, payload="a=SECRET") == texts(done)
 
 

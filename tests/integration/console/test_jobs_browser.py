@@ -9,7 +9,7 @@ import rota
 from rota.queue.admin.io import bulk_runner
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, eventually, update_now
-from tests.integration.queue.admin.seeding import add, one, query, state_of, states
+from tests.integration.queue.admin.seeding import DECLARE, add, one, query, state_of, states
 from tests.integration.worker.test_worker import working
 
 pytestmark = pytest.mark.ci
@@ -36,6 +36,7 @@ async def test_finding_jobs_and_acting_on_selected_ones_by_keyboard(site):
     await one(app, "leased", kind="build_index", tenant=MARKUP, payload={"repository": MARKUP})
     await one(app, "scheduled", kind="send_reminder")
     first, second = await add(app, "failed", kind="charge", count=2, payload={"order": {"id": 42}}, error=MARKUP)
+    await query(app, DECLARE)
     await update_now(page)
     rows = page.locator("tbody tr")
     await expect(rows).to_have_count(6)

@@ -255,7 +255,7 @@ async def test_payload_fields_are_compared_as_people_write_them(empty: Database)
         "e=",
         "0=1",
     ]
-    misses = ['n="42"', "n=4", "missing=null", "n.deeper=42", "l.9999999999999.sku=1", "n=1e999", "s=42.0", "NULL=1"]
+    misses = ['n="42"', "n=4", "missing=null", "n.deeper=42", "l.9999999999999.sku=1", "n=1e999", 's="42.0"', "NULL=1"]
     for text in hits + misses:
         matches = await JobSearch(empty, EVERYTHING).count(SearchFilter(payload=(PayloadMatch.parse(text),)))
         assert matches.count == (text in hits), text

@@ -55,3 +55,10 @@ async def add_log(app, job_id, events):
         job_id,
         events,
     )
+
+
+DECLARE = """
+    INSERT INTO rota.declared_kinds (kind, roles, limits, signature)
+    SELECT DISTINCT kind, '{default}'::text[], '{}'::jsonb, '{}'::jsonb FROM rota.jobs
+    ON CONFLICT (kind) DO UPDATE SET signature = EXCLUDED.signature"""
+"""Declares the tasks of all jobs as a worker would whose handlers take plain JSON, for a filter on the payload."""
