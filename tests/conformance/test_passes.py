@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from rota.model.lease import Lease
+from rota.queue.fleet.origins import Module
 from rota.queue.job import Finish, JobRow, NewJob, Outcome, State
 from rota.queue.pause import PauseScope
 from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic, key_of
@@ -230,6 +231,16 @@ async def test_a_periodic_task_without_an_open_run_gets_one(queue: Queue) -> Non
     assert (row.open_id, row.open_state, row.open_run_after, row.open_tries) == (None, None, None, None)
     assert await put(queue, queue.at(2 * HOUR), seen=row)
     assert [run.run_after for run in await runs(queue)] == [queue.at(2 * HOUR)]
+
+
+async def test_a_pass_keeps_its_app_when_it_changes(queue: Queue) -> None:
+    app = (Module("shop", "srv.shop"),)
+    await put(queue, queue.now)
+    await queue.call("set_pass_app", ["unknown"], app)
+    assert (await the_pass(queue)).app == ()
+    await queue.call("set_pass_app", [NAME], app)
+    assert await put(queue, queue.now, TWO_HOURLY, seen=await the_pass(queue))
+    assert (await the_pass(queue)).app == app
 
 
 async def test_mark_pass_records_missing_and_removed(queue: Queue) -> None:

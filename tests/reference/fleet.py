@@ -1,6 +1,6 @@
 """Registered workers, and the removal and manual runs of passes (periodic tasks)."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -9,6 +9,7 @@ from rota.model.ids import Holder, JobId
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.liveness import LIVE_S, STALE_S
+from rota.queue.fleet.origins import Module
 from rota.queue.fleet.servers import OrphanKind, Server, ServerRow
 from rota.queue.job import State
 from rota.queue.memory.enqueue import MemoryEnqueue
@@ -82,6 +83,11 @@ class ReferenceFleet(MemoryFleet):
             OrphanKind(kind, due_at, kind in passes, is_unknown=kind in unknown)
             for kind, due_at in sorted(oldest.items())
         ]
+
+    def set_pass_app(self, names: Collection[str], app: tuple[Module, ...]) -> None:
+        """Records the app that declares these passes."""
+        for name in self._passes.keys() & names:
+            self._passes[name] = replace(self._passes[name], app=app)
 
     def mark_pass(self, mark: MarkPeriodic, *, now: datetime | None = None) -> None:
         """Records whether any live worker still declares a pass."""

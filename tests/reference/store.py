@@ -50,6 +50,7 @@ class ReferenceStore(MemoryStore):
         self.leave = fleet.leave
         self.servers = fleet.servers
         self.orphan_kinds = fleet.orphan_kinds
+        self.set_pass_app = fleet.set_pass_app
         self.mark_pass = fleet.mark_pass
         self.run_pass = fleet.run_pass
 

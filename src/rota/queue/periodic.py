@@ -22,16 +22,14 @@ from rota.queue.arguments.validation import is_number
 from rota.queue.cron_times import first_after
 from rota.queue.declarations.cron import normalize
 from rota.queue.pass_run import PassRun as PassRun  # noqa: PLC0414 - pickles may name this module
+lazy from rota.queue.fleet.origins import Module, Origins
 
 INTERVAL_S_MIN: Final = 1.0
 """The shortest interval. Workers poll once a second."""
 INTERVAL_S_MAX: Final = 315_576_000.0
 """The longest interval: ten years."""
 GONE_S: Final = 600.0
-"""A pass that no live worker declares is removed after this time.
-
-Two applications may share a database. After an outage, the first one back must not remove the passes of the other.
-"""
+"""A pass that no live worker declares is removed after its app has run without it for this time."""
 
 _EVERY, _CRON = "every ", "cron "
 _MICROSECOND: Final = timedelta(microseconds=1)
@@ -85,13 +83,14 @@ class PeriodicRow:
     Attributes:
         due_at: The due time of the open run, or of the last run if none is open.
         extra: Whether the open run was requested manually, with the run at `due_at` still to come.
-        missing_since: Since when no live worker has declared the pass.
+        missing_since: Since when its app has run without the pass.
         removed_at: When the pass was removed.
         open_state: `queued` or `leased`, or None if no run is open.
         open_run_after: When the open run may start.
         paused: Whether its kind is paused.
         now: The database's current time.
         expires_s: How long after its due time a run may still start, or None for no limit.
+        app: The modules of the app that declared it last. It is empty if only the previous release has declared it.
     """
 
     name: str
@@ -108,6 +107,7 @@ class PeriodicRow:
     paused: bool
     now: datetime
     expires_s: float | None = None
+    app: tuple[Module, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -284,7 +284,7 @@ def reconcile(
     Several workers may do this at once, because a write applies only if the row is still as it was read.
 
     Args:
-        rows: The passes in the table.
+        rows: The passes in the table, without the undeclared ones of other programs. See `may_remove`.
         declared: The declared passes, by name. See `latest`.
         now: The database's current time.
         gone_s: How long a pass may be undeclared before it is removed.
@@ -306,15 +306,29 @@ def reconcile(
     return writes
 
 
+def may_remove(row: PeriodicRow, origins: Origins | None, tasks: Container[str]) -> bool:
+    """Returns whether a worker's code decides that a pass is gone. Another program's pass waits for that program.
+
+    A worker that has the task decides too, whatever its app is called, because it would keep running the pass.
+    """
+    return row.name in tasks or (origins is not None and origins.has_app(row.app))
+
+
+def removal(row: PeriodicRow) -> MarkPeriodic:
+    """Returns the write that removes a pass, with its queued run."""
+    return MarkPeriodic(
+        row.name, missing=True, removed=True, cancels=row.open_id if row.open_state == "queued" else None
+    )
+
+
 def _undeclared_write(row: PeriodicRow, *, now: datetime, gone_s: float) -> MarkPeriodic | None:
     """Returns the write, if any, for a pass that no live worker declares."""
-    queued = row.open_id if row.open_state == "queued" else None
     if row.removed_at is not None:
-        return MarkPeriodic(row.name, missing=True, removed=True, cancels=queued) if queued else None
+        return removal(row) if row.open_state == "queued" else None
     if row.missing_since is None and gone_s > 0:
         return MarkPeriodic(row.name, missing=True)
     if (now - (row.missing_since or now)).total_seconds() >= gone_s:
-        return MarkPeriodic(row.name, missing=True, removed=True, cancels=queued)
+        return removal(row)
     return None
 
 

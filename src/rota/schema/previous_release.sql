@@ -56,6 +56,19 @@ CREATE TRIGGER check_retention AFTER DELETE ON :"schema".ended_jobs REFERENCING 
           AND coalesce(current_setting('rota.program', true), '') COLLATE "C" < '0098')
     EXECUTE FUNCTION :"schema".check_retention();
 
+-- Its workers remove a pass of any program, ten minutes after one has marked it as missing. This leaves the mark to the
+-- workers of the pass's own app.
+CREATE FUNCTION :"schema".keep_pass() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER keep_pass BEFORE UPDATE OF missing_since ON :"schema".passes FOR EACH ROW
+    WHEN (OLD.app IS NOT NULL AND OLD.missing_since IS NULL AND NEW.missing_since IS NOT NULL
+          AND coalesce(current_setting('rota.program', true), '') COLLATE "C" < '0098')
+    EXECUTE FUNCTION :"schema".keep_pass();
+
 -- Its put_pass.sql sets the deadline of a run that it has just added.
 CREATE FUNCTION :"schema".set_conditions(job_id uuid, created boolean, conditions jsonb, at timestamptz DEFAULT NULL)
     RETURNS void LANGUAGE plpgsql SET enable_seqscan = off AS $$

@@ -36,10 +36,11 @@ CREATE TABLE :"schema".passes (
     priority      integer     NOT NULL,
     due_at        timestamptz NOT NULL,  -- of the open run, or of the last one
     created_at    timestamptz NOT NULL,
-    missing_since timestamptz,  -- since when no live server's code has it
+    missing_since timestamptz,  -- since when its app runs without it
     removed_at    timestamptz,  -- since when it is gone; its scheduled times are kept
     extra         boolean     NOT NULL,  -- a person asked for the open run; the one of due_at is still to come
     expires_s     double precision,  -- how long after its due time a run may start
+    app           jsonb,  -- the app that declared it last, as in servers.origins
     CONSTRAINT passes_pkey PRIMARY KEY (name)
 );
 

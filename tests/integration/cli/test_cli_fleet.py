@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from rota.model.ids import Holder
+from rota.queue.fleet.servers import Server
 from rota.queue.periodic import Declared, PutPeriodic
 from tests.integration.programs import until
 from tests.integration.rota_calls import Rota, at, refused, rota, shop_in
@@ -105,6 +107,18 @@ def test_passes_are_listed_without_a_running_worker(rota: Rota) -> None:
     (row,) = rota.json("schedules", "list", "--in-code")
     assert (row["name"], row["taken"], row["open"]["state"]) == ("hourly", False, "queued")
     assert "no live worker runs it" in rota("schedules", "list", "--in-code").out
+
+
+def test_a_schedule_in_the_code_is_deleted_once_its_program_is_gone(rota: Rota) -> None:
+    declared = Declared("every 3600 s")
+    worker = Server(Holder("h:1:a"), "h", 1, "1", "all", kinds={}, passes={"hourly": declared})
+    at(rota.dsn, lambda store: store.put_pass(PutPeriodic("hourly", declared, datetime.now(UTC), None)))
+    at(rota.dsn, lambda store: store.serve(worker, running={}))
+    refused(rota("schedules", "delete", "hourly", "--in-code"), "of a live worker", status=1)
+    at(rota.dsn, lambda store: store.leave(worker.holder))
+    assert rota.json("schedules", "delete", "hourly", "--in-code") == [{"pass": "hourly"}]
+    (row,) = at(rota.dsn, lambda store: store.passes())
+    assert row.removed_at is not None and row.open_id is None
 
 
 def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -> None:

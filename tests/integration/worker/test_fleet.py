@@ -16,6 +16,7 @@ import rota
 from rota.errors import EnqueueError, SettingsError
 from rota.model.ids import Holder
 from rota.model.lease import Lease
+from rota.queue.fleet.origins import Module, Origins
 from rota.queue.fleet.servers import Server
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, NewJob, State
@@ -259,6 +260,10 @@ async def passes(store: Store) -> dict[str, PeriodicRow]:
     return {row.name: row for row in await store.passes()}
 
 
+def app_in(module: str) -> Origins:
+    return Origins(app=(Module(module, f"srv.{module}"),), modules=())
+
+
 async def open_runs(bench: Bench, name: str) -> int:
     return await bench.value("SELECT count(*) FROM rota.open_jobs WHERE dedupe_key = $1", key_of(name))
 
@@ -342,7 +347,7 @@ async def test_stored_periodic_tasks_match_the_declarations_of_live_workers(benc
     def server(holder: str, **declared: str) -> Registration:
         schedules_by_name = {name: Declared(schedule) for name, schedule in declared.items()}
         facts = replace(DEAD_SERVER, holder=Holder(holder), passes=schedules_by_name)
-        return Registration(bench.store, facts, random=Random(1), gone_s=0.5)
+        return Registration(bench.store, facts, random=Random(1), gone_s=0.5, origins=app_in("shop"))
 
     async def schedules() -> dict[str, str]:
         return {name: row.schedule for name, row in (await passes(bench.store)).items() if row.removed_at is None}
@@ -361,7 +366,7 @@ async def test_stored_periodic_tasks_match_the_declarations_of_live_workers(benc
     await old.leave()
     await new.refresh({}, now=True)
     assert (await passes(bench.store))["daily"].missing_since is not None
-    assert await schedules() == both, "another program may still come back"
+    assert await schedules() == both, "the deploy may still be rolled back"
 
     async def removed() -> bool:
         await new.refresh({}, now=True)
@@ -378,6 +383,44 @@ async def test_stored_periodic_tasks_match_the_declarations_of_live_workers(benc
     back = (await passes(bench.store))["daily"]
     assert (back.removed_at, back.due_at) == (None, due_at), "the run that is still to come is not skipped"
     assert await open_runs(bench, "daily") == 1
+
+
+async def start_worker(bench: Bench, app: str | None, *names: str, task: str = "other") -> Registration:
+    """Registers a worker that removes passes at once. Like one of the previous release, it may store no app."""
+    declared = dict.fromkeys(names, Declared("every 3600 s"))
+    server = replace(DEAD_SERVER, holder=Holder(f"{app}:1:a"), kinds={task: 1}, passes=declared)
+    worker = Registration(bench.store, server, random=Random(1), gone_s=0, origins=app_in(app) if app else None)
+    await worker.refresh({}, now=True)
+    return worker
+
+
+@pytest.mark.parametrize(
+    ("declared_by", "survivor", "task", "is_kept"),
+    [
+        pytest.param(["shop"], "shop", "other", False, id="its own app"),
+        pytest.param(["shop"], "crm", "other", True, id="another program"),
+        pytest.param(["shop"], None, "other", True, id="a worker without an app"),
+        pytest.param(["shop", "store"], "store", "other", False, id="renamed earlier"),
+        pytest.param(["shop"], "store", "hourly", False, id="renamed now, and the task stays"),
+        pytest.param([None], "crm", "other", True, id="stored without an app"),
+        pytest.param([None], "shop", "hourly", False, id="stored without an app, and the task stays"),
+        pytest.param([None, "shop", None], "shop", "other", False, id="declared since the upgrade"),
+    ],
+)
+async def test_a_worker_removes_only_its_own_passes(bench: Bench, declared_by, survivor, task, is_kept) -> None:
+    for app in declared_by:
+        await (await start_worker(bench, app, "hourly")).leave()
+    run = (await passes(bench.store))["hourly"].open_id
+    await start_worker(bench, survivor, task=task)
+    row = (await passes(bench.store))["hourly"]
+    assert (row.removed_at is None, row.missing_since is None, row.open_id == run) == (is_kept,) * 3
+
+
+async def test_the_previous_release_marks_only_passes_without_an_app_as_missing(bench: Bench) -> None:
+    await start_worker(bench, "shop", "new")
+    await start_worker(bench, None, "old")
+    await bench.conn.execute("UPDATE rota.passes SET missing_since = now(), removed_at = NULL")
+    assert [name for name, row in (await passes(bench.store)).items() if row.missing_since] == ["old"]
 
 
 async def test_concurrent_workers_add_each_pass_once(bench: Bench) -> None:

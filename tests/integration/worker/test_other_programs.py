@@ -84,6 +84,22 @@ async def test_the_rows_of_a_killed_worker_and_of_the_previous_release_refuse_no
     assert set(live) == {("old",), (worker.holder,)}
 
 
+async def test_a_crashed_worker_returns_although_another_program_has_started(start, sql):
+    origins = '{"app": [{"name": "billing"}], "modules": [{"name": "billing", "tasks": ["delete_user"]}]}'
+    sql.execute(
+        "INSERT INTO rota.servers (holder, host, pid, version, role, kinds, running, passes, draining, started_at, "
+        "seen_at, origins) VALUES ('killed', 'h', 1, '0', 'all', '{}', '{}', '{}', false, now(), now(), %s)",
+        [origins],
+    )
+    _, other = start("crm")
+    checked = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'rota worker'"
+    await eventually(lambda: sql.execute(checked).rowcount)
+    worker, run = start("billing")
+    await eventually(lambda: worker.ready.is_set() or run.done())
+    await eventually(lambda: sql.execute(REFRESH) and other.done())
+    assert not run.done() and isinstance(other.exception(), rota.SettingsError)
+
+
 @pytest.mark.ci
 def test_a_script_and_a_moved_function_start_and_another_programs_burst_does_not(site):
     site.write(TASK + "if __name__ == '__main__': asyncio.run(app.worker().run())")

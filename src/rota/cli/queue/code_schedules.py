@@ -1,4 +1,4 @@
-"""Lists, runs, pauses and resumes the schedules in the code, for `rota schedules`."""
+"""Lists, runs, pauses, resumes and deletes the schedules in the code, for `rota schedules`."""
 
 from typing import Any, Final
 
@@ -11,8 +11,9 @@ from rota.errors import JobNotFound
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.queue.job import State
-from rota.queue.periodic import PeriodicRow
+from rota.queue.periodic import PeriodicRow, removal
 from rota.queue.steps import NEVER
+lazy from rota.cli.queue import audit
 lazy from rota.cli.queue.names import suggestion
 lazy from rota.queue.monitor.passes import next_run_at, remarks_on
 lazy from rota.queue.pause import PauseScope
@@ -80,6 +81,25 @@ async def resume(program: App, name: str, *, as_json: bool) -> None:
         terminal.out.print(terminal.plain(f"{name} {outcome}."))
     if not was_paused:
         raise Exit(1)
+
+
+async def delete(program: App, name: str, *, as_json: bool) -> None:
+    """Removes a schedule that no live worker declares, and cancels its queued run."""
+    await _require(program, name)
+    store = await program._store()
+    if any(server.live and name in server.passes for server in await store.servers()):
+        raise JobNotFound(f"The schedule {name} is in the code of a live worker. Remove it there, or pause it.")
+    (row,) = await store.passes(name)
+    mark = removal(row)
+    await store.mark_pass(mark)
+    if mark.cancels is not None:
+        await store.cancel([mark.cancels], reason=f"The schedule {name} was deleted")
+    details = {"name": name, "tenant": None}
+    await audit.record(program, "delete_schedule", details, as_json=as_json)
+    if as_json:
+        terminal.print_json([{"pass": name}])
+    else:
+        terminal.out.print(terminal.plain(f"{name} is deleted. It returns if a worker starts with it in its code."))
 
 
 async def _require(program: App, name: str) -> None:

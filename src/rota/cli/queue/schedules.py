@@ -29,7 +29,12 @@ lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
 
 NAMESAKES_MAX: Final = 10_000
 """The most stored schedules that are read to see whether a tenant's has the name of one in the code."""
-_IN_CODE: Final = {"run": code_schedules.run, "pause": code_schedules.pause, "resume": code_schedules.resume}
+_IN_CODE: Final = {
+    "run": code_schedules.run,
+    "pause": code_schedules.pause,
+    "resume": code_schedules.resume,
+    "delete": code_schedules.delete,
+}
 
 app = Group(help="Manage schedules: those in the code (@app.every, @app.cron), and those stored in the database.")
 Name = Annotated[str, Argument(help="The schedule's name.", metavar="NAME")]
@@ -190,10 +195,21 @@ def resume(
     _change("resume", name, tenant, in_code=in_code, as_json=as_json, dsn=dsn, schema=schema)
 
 
-@app.command(short_help="Delete a stored schedule.")
-def delete(name: Name, tenant: Tenant = None, as_json: Json = False, dsn: Dsn = None, schema: Schema = None) -> None:
-    """Delete a stored schedule, and cancel its queued run."""
-    _change("delete", name, tenant, in_code=False, as_json=as_json, dsn=dsn, schema=schema)
+@app.command(short_help="Delete a schedule.")
+def delete(
+    name: Name,
+    *,
+    tenant: Tenant = None,
+    in_code: InCode = False,
+    as_json: Json = False,
+    dsn: Dsn = None,
+    schema: Schema = None,
+) -> None:
+    """Delete a schedule, and cancel its queued run.
+
+    A schedule in the code needs --in-code, and no live worker may declare it. Use that for a program that is gone.
+    """
+    _change("delete", name, tenant, in_code=in_code, as_json=as_json, dsn=dsn, schema=schema)
 
 
 async def _print_list(program: App, declared: list[PeriodicRow], stored: list[Schedule], *, is_filtered: bool) -> None:
@@ -251,10 +267,11 @@ async def _require_in_code(program: App, verb: str, name: str, tenant: str | Non
             hint = f"{suggestion(name, names)} A tenant's schedule needs --tenant."
         raise JobNotFound(f"There is no schedule {label_of(tenant, name)}.{hint} See `{ROTA} schedules list`.")
     if any(one.name == name for one in await program.schedules.list(prefix=name, limit=NAMESAKES_MAX)):
-        flags = "--tenant" if verb == "delete" else "--tenant or --in-code"
-        raise JobNotFound(f"Both a tenant and the code have a schedule {name}: add {flags}.")
+        raise JobNotFound(f"Both a tenant and the code have a schedule {name}: add --tenant or --in-code.")
     if verb == "delete":
-        raise JobNotFound(f"The schedule {name} is in the code. Remove it there, or pause it.")
+        raise JobNotFound(
+            f"The schedule {name} is in the code. Remove it there, or add --in-code if its program is gone."
+        )
     if as_json:
         raise JobNotFound(f"The schedule {name} is in the code. With --json, add --in-code.")
 

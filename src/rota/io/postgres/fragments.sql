@@ -53,7 +53,7 @@
     '0098'
 
 -- Tells the trigger check_claim which program claims. Every claim evaluates it before it updates a row.
--- Retention tells check_retention in the same way.
+-- Retention tells check_retention in the same way, and mark_pass.sql tells keep_pass.
 :state_program =
     set_config('rota.program', :program, true)
 

@@ -38,9 +38,9 @@ class Origins(Struct, frozen=True):
     app: tuple[Module, ...]
     modules: tuple[Module, ...]
 
-    def is_same_app(self, other: Origins) -> bool:
-        """Returns whether both describe the same app."""
-        return any(one.is_same(another) for one in self.app for another in other.app)
+    def has_app(self, app: Sequence[Module]) -> bool:
+        """Returns whether `app` describes the same app."""
+        return any(one.is_same(another) for one in self.app for another in app)
 
 
 class LiveWorker(Struct, frozen=True):
@@ -67,7 +67,7 @@ def clashes(own: Origins, live: Sequence[LiveWorker]) -> Iterator[Clash]:
     A draining worker claims no jobs, so it is no obstacle. Nor is a task that the app's own workers have already,
     because a supervisor that cannot replace one process stops the others.
     """
-    same = [worker for worker in live if own.is_same_app(worker.origins)]
+    same = [worker for worker in live if own.has_app(worker.origins.app)]
     established = {task for worker in same for module in worker.origins.modules for task in module.tasks}
     new = {task: module for module in own.modules for task in module.tasks if task not in established}
     for worker in live:

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
+from rota.formats.hints import ROTA
 from rota.queue.declarations.queues import ALL_ROLES
 from rota.queue.fleet.servers import OrphanKind
 
@@ -21,6 +22,8 @@ QUEUES_NAMED: Final = 5
 
 def advice_for(orphan: OrphanKind) -> str:
     """Returns what would make the jobs run."""
+    if orphan.is_pass:
+        return f"Start a worker that runs it. If no program has it, run `{ROTA} schedules delete NAME --in-code`."
     return ADD_THE_TASK if orphan.is_unknown else START_A_WORKER
 
 

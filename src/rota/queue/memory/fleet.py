@@ -102,6 +102,7 @@ class MemoryFleet:
             paused=False,
             now=at,
             expires_s=put.declared.expires_s,
+            app=row.app if row else (),
         )
         run = self._open_run(put.name)
         expires_at = deadline(put.due_at, put.declared.expires_s)

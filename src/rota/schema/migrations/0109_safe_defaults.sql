@@ -35,3 +35,4 @@ CREATE UNLOGGED TABLE :"schema".pending_holds (
 
 ALTER TABLE :"schema".steps ADD COLUMN xact_origin text;
 ALTER TABLE :"schema".declared_kinds ADD COLUMN signature jsonb;
+ALTER TABLE :"schema".passes ADD COLUMN app jsonb;

@@ -6,7 +6,7 @@ decisions), and warns about kinds that no worker runs. It takes a few short stat
 The poll loop calls this module, so a worker whose polls fail soon stops counting as live.
 """
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from random import Random
 from typing import Final
@@ -20,9 +20,9 @@ from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.liveness import LIVE_S, SEEN_EVERY_S
 from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.orphans import OrphanWarnings, advice_for, queues_of
-from rota.queue.fleet.servers import ClockReading, Server, set_back_between
+from rota.queue.fleet.servers import ClockReading, Server, ServerRow, set_back_between
 from rota.queue.io.store import Store
-from rota.queue.periodic import GONE_S, MarkPeriodic, PutPeriodic, latest, reconcile
+from rota.queue.periodic import GONE_S, MarkPeriodic, PeriodicRow, PutPeriodic, latest, may_remove, reconcile
 from rota.worker.io.other_programs import register_unless_clashing
 
 CHANGE_REPORT_INTERVAL_S: Final = 3.0
@@ -40,7 +40,7 @@ class Registration:
         store: The queue.
         server: The contents of the worker's row.
         random: The source of jitter, so that workers that start together do not refresh together.
-        gone_s: How long a pass may be missing from the code of all live workers before it is removed.
+        gone_s: How long a pass of its app may be missing from the code of all live workers before it is removed.
         declared: All kinds of the worker's program, which the database keeps for `rota.demand`.
         origins: Where its app and its tasks come from. Without them, it is compared with no other worker.
 
@@ -166,6 +166,8 @@ class Registration:
             return
         live = [server for server in await self._store.servers() if server.live]
         declared = latest((server.started_at, server.holder, server.passes) for server in live)
+        tasks = self._declared or self._server.kinds
+        rows = [row for row in rows if row.name in declared or row.removed_at or may_remove(row, self._origins, tasks)]
         if not rows and not declared:
             return
         now = rows[0].now if rows else max(server.seen_at for server in live)
@@ -176,6 +178,22 @@ class Registration:
                     await self._put(step)
                 case MarkPeriodic():
                     await self._mark(step)
+        await self._record_app(rows, live)
+
+    async def _record_app(self, rows: Sequence[PeriodicRow], live: Sequence[ServerRow]) -> None:
+        """Stores this worker's app with its passes. As for their timing, the worker that started last wins."""
+        if self._origins is None:
+            return
+        stored = {row.name: row.app for row in rows}
+        in_order = sorted(live, key=lambda server: (server.started_at, server.holder))
+        last = {name: server.holder for server in in_order for name in server.passes}
+        names = [
+            name
+            for name in self._server.passes
+            if not stored.get(name) or (stored[name] != self._origins.app and last.get(name) == self._server.holder)
+        ]
+        if names:
+            await self._store.set_pass_app(names, self._origins.app)
 
     async def _put(self, put: PutPeriodic) -> None:
         if not await self._store.put_pass(put):

@@ -16,7 +16,7 @@ from rota.queue.job import State
 lazy from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, decode_facts, encode_facts
 lazy from rota.queue.fleet.declared_kinds import DeclaredKind
 lazy from rota.queue.fleet.handler_waits import HandlerWait
-lazy from rota.queue.fleet.origins import LiveWorker, Origins
+lazy from rota.queue.fleet.origins import LiveWorker, Module, Origins
 lazy from rota.queue.fleet.servers import OrphanKind, Server, ServerRow
 lazy from rota.queue.pause import Pause, PauseScope
 lazy from rota.queue.periodic import Declared, MarkPeriodic, PeriodicRow, PutPeriodic
@@ -107,9 +107,7 @@ class Fleet(StorePart):
     ) -> list[PeriodicRow]:
         """Returns the pass `name`, or all passes, each with its open run. Removed passes are included."""
         rows = await self._sql.fetch("passes.sql", name, now, conn=conn)
-        return [
-            PeriodicRow(**{**row, "open_id": None if row["open_id"] is None else JobId(row["open_id"])}) for row in rows
-        ]
+        return [_pass_from_row(row) for row in rows]
 
     async def hold_pass(self, name: str, *, conn: Connection) -> None:
         """Locks a pass until the transaction of `conn` ends."""
@@ -131,6 +129,10 @@ class Fleet(StorePart):
             conn=conn,
         )
         return bool(rows)
+
+    async def set_pass_app(self, names: Collection[str], app: tuple[Module, ...]) -> None:
+        """Records the app that declares these passes."""
+        await self._sql.fetch("set_pass_app.sql", list(names), msgspec.json.encode(app).decode())
 
     async def mark_pass(self, mark: MarkPeriodic, *, now: datetime | None = None) -> None:
         """Records whether any live worker still declares a pass."""
@@ -200,6 +202,14 @@ def _server_from_row(row: Mapping[str, Any]) -> ServerRow:
         for name, declared in json.loads(values["passes"]).items()
     }
     return ServerRow(**values)
+
+
+def _pass_from_row(row: Mapping[str, Any]) -> PeriodicRow:
+    """Converts a row of passes.sql."""
+    values = dict(row)
+    values["open_id"] = None if values["open_id"] is None else JobId(values["open_id"])
+    values["app"] = msgspec.json.decode(values["app"] or "[]", type=tuple[Module, ...])
+    return PeriodicRow(**values)
 
 
 def _pause_from_row(row: Mapping[str, Any]) -> Pause:

@@ -6,4 +6,4 @@
 UPDATE :"schema".passes AS p
 SET missing_since = CASE WHEN $2 THEN coalesce(p.missing_since, $4::timestamptz, now()) END,
     removed_at = CASE WHEN $3 THEN coalesce(p.removed_at, $4::timestamptz, now()) END
-WHERE p.name = $1
+WHERE p.name = $1 AND :state_program IS NOT NULL

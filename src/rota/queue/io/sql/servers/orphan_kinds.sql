@@ -3,7 +3,7 @@
 -- Parameters: $1 live_s float8 (a worker is live if seen within this many seconds), $2 now timestamptz or null.
 -- Rows, by kind, one for the jobs that name no queue and then one for the others: kind, due_at timestamptz (of the oldest
 --   due job, or of the pass's next run), is_pass boolean, queues text[], is_unknown boolean (see unknown_tasks; false
---   for a pass, which is removed once no code declares it).
+--   for a pass, which its own app removes).
 -- Locks: none.
 -- Index: open_jobs_next, one lookup per queued kind and one per priority of that kind; those of unknown_tasks.
 WITH RECURSIVE clock AS MATERIALIZED (
