@@ -108,6 +108,9 @@ def changes(stored: Iterable[Period], wishes: Iterable[Wish], *, now: datetime) 
         rows = rows_of[one.setting, one.kind]
         own = Period(one.setting, one.kind, one.keep_s, one.origin, now, now)
         if one.origin is Origin.DEFAULT:
+            # A new task may first run in a shell that lacks its program's settings.
+            shared_s = [row.keep_s for row in rows_of[one.setting, WHOLE_DATABASE]]
+            own = replace(own, keep_s=max([one.keep_s, *shared_s]))
             # The code is the same in every shell, so this option has been removed from it.
             removed = [row for row in rows if row.origin is Origin.TASK and row.keep_s < one.keep_s]
             deleted.update(removed)

@@ -148,3 +148,10 @@ def test_removing_a_task_option_only_lengthens_its_period(task_s, afterwards):
     table = Table("keep_days")
     assert table.run(table.permanent(MIDDLE, task_s=task_s)) == task_s
     assert table.run(table.permanent(None), for_s=2 * GONE_S) == afterwards
+
+
+def test_a_new_task_in_a_shell_without_the_setting_gets_the_stored_period():
+    now = datetime(2027, 1, 1, tzinfo=UTC)
+    stored = [Period("keep_days", "", LONG, Origin.SETTING, now, now)]
+    written, deleted = changes(stored, [wish("keep_days", None), wish("keep_days", None, kind="new")], now=now)
+    assert (longest(written), deleted) == ({("keep_days", "new"): LONG}, set())
