@@ -103,12 +103,14 @@ async def test_cancelling_or_retrying_the_entry_neither_stops_nor_repeats_the_wo
 async def test_a_tenant_gets_no_job_with_the_data_of_another(queue, way, tenant):
     holder = await queue.add(tenant="umbrella", dedupe=open_key("k"), _tenant_from=UNKNOWN_ID)
     lease = await queue.claim_one(holder)
-    batch_id, _ = await queue.add_batch(NewJob("work", tenant="acme", dedupe=open_key("k"), _tenant_from=UNKNOWN_ID))
+    trace = '\n{"user": 7}'
+    duplicate = NewJob("work", tenant="acme", dedupe=open_key("k"), trace=trace, _tenant_from=UNKNOWN_ID)
+    batch_id, _ = await queue.add_batch(duplicate)
     await queue.release_one(lease)
     await end(queue, holder, way)
     (entry,) = await results_of(queue, batch_id)
     row = await queue.row(entry.id)
-    assert (row.state, row.tenant) == (ENDINGS[way], tenant)
+    assert (row.state, row.tenant, row.trace) == (ENDINGS[way], tenant, tenant and trace)
     assert "Broken" not in (row.last_error or "")
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import re
+from decimal import Decimal
 from importlib.resources import files
 from itertools import product
 
@@ -12,6 +13,7 @@ import pytest_asyncio
 
 import rota
 from rota.errors import EnqueueError
+from rota.queue.arguments.metadata import sent_metadata, with_metadata
 from rota.queue.job import NewJob, OnDuplicate, Outcome, Scope, State
 from rota.queue.key_sharing import key_in_use
 from tests.conformance.apps import app_on, draining
@@ -31,12 +33,17 @@ LASTING = ["throttle_key", "forever_key"]
 CALLERS = ["a", "b", "a inherited", "b inherited", ""]
 REFUSED = "put the tenant in the key, or .* tenant=rota.NO_TENANT"
 APP_CALLS_WITH_A_KEY = {"find", "signal", "send"}
+CALLS_WITH_OUTPUT = {"result", "status", "steps", "stream"}
+CALLS_WITHOUT_OUTPUT = {"cancel", "position", "send", "signal", "wake"}
 
 
-def job(caller, key, payload="[1]", kind="work"):
+def job(caller, key, payload="[1]", kind="work", metadata=None):
     tenant, _, inherited = caller.partition(" ")
     origin = UNKNOWN_ID if inherited else None
-    return NewJob(kind, payload, tenant=tenant or None, dedupe=key, delay_s=key.wait_s, _tenant_from=origin)
+    trace = with_metadata(None, metadata or {})
+    return NewJob(
+        kind, payload, tenant=tenant or None, dedupe=key, delay_s=key.wait_s, trace=trace, _tenant_from=origin
+    )
 
 
 def quietly(target):
@@ -49,6 +56,8 @@ def test_every_key_and_every_call_that_takes_one_is_covered():
     methods = inspect.getmembers(rota.App, inspect.isfunction)
     annotations = {name: inspect.get_annotations(method, format=4) for name, method in methods if name[0] != "_"}
     assert {name for name, types in annotations.items() if "Dedupe" in str(types)} == APP_CALLS_WITH_A_KEY
+    with_job = {name for name, types in annotations.items() if re.search(r"Enqueued\b", str(types | {"return": None}))}
+    assert with_job == CALLS_WITH_OUTPUT | CALLS_WITHOUT_OUTPUT
 
 
 @pytest.mark.parametrize("name", KEYS)
@@ -57,6 +66,8 @@ async def test_tenants_share_a_job_only_if_none_is_named_and_the_calls_are_equal
     for number, (first, second, call) in enumerate(product(["a", "a inherited", ""], CALLERS, calls)):
         key = KEYS[name](str(number))
         holder, duplicate = job(first, key), job(second, key, **call)
+        if call and holder.tenant != duplicate.tenant and {first, second} & {"a", "b"}:
+            continue  # Even the equal call is refused.
         job_id = (await queue.enqueue(holder)).id
         if holder.tenant == duplicate.tenant:
             await queue.enqueue(duplicate)
@@ -67,6 +78,35 @@ async def test_tenants_share_a_job_only_if_none_is_named_and_the_calls_are_equal
             with pytest.raises(EnqueueError, match=REFUSED) as refused:
                 await queue.enqueue(duplicate)
             assert str(refused.value) == f"rota: job 1 of this enqueue {key_in_use(key.key, duplicate.tenant)}"
+
+
+async def test_a_job_without_a_tenant_has_no_metadata_of_only_one_tenant(queue):
+    common, typed = {"source": "shop"}, {"price": Decimal("9.90")}
+    a, b, public = ({"user": user, **common, **typed} for user in ("a", "b", "nobody"))
+    cases = [(name, {"a inherited": a, "b inherited": b}, common) for name in KEYS] + [
+        ("replace_key", {"a inherited": a, "b inherited": b, "c inherited": {"user": "c"}}, common),
+        ("replace_key", {"a inherited": typed, "b inherited": typed}, typed),
+        ("replace_key", {"a inherited": {"user": 1}, "b inherited": {"user": True}}, {}),
+        ("replace_key", {"a inherited": a, "": {}}, {}),
+        ("replace_key", {"a inherited": a, "": public}, public),
+        ("replace_key", {"": public, "a inherited": a}, public),
+        ("replace_key", {"a inherited": a, "a": b}, b),
+    ]
+    for number, (name, callers, expected) in enumerate(cases):
+        key = KEYS[name](str(number))
+        first, *_ = await queue.enqueue_many([job(who, key, metadata=given) for who, given in callers.items()])
+        assert sent_metadata((await queue.row(first.id)).trace) == expected, (name, callers)
+
+
+async def test_a_job_that_ends_with_another_tenants_duplicate_loses_its_metadata(queue):
+    key = rota.replace_key("k")
+    first = (await queue.enqueue(job("a inherited", key, metadata={"user": "a"}))).id
+    lease = await queue.claim_one(first)
+    second = (await queue.enqueue(job("b inherited", key, metadata={"user": "b"}))).id
+    await queue.finish_one(lease, Outcome.RETRY, keyed=True)
+    await end(queue, second)
+    row = await queue.row(first)
+    assert (row.state, row.tenant, row.trace) == (State.DONE, None, None)
 
 
 @pytest.mark.parametrize("name", KEYS)
@@ -169,7 +209,7 @@ async def test_tasks_may_share_a_key_but_not_a_result(target):
 
     @app.task
     async def invoice() -> str:
-        return "invoice"
+        return await rota.current().step("write", str, "invoice")
 
     @app.task
     async def report() -> str:
@@ -193,6 +233,16 @@ async def test_tasks_may_share_a_key_but_not_a_result(target):
         for dropped in (other, *batch.jobs, *many):
             with pytest.raises(EnqueueError, match=r"report was dropped.* of the task invoice held its key"):
                 await app.result(dropped)
+        status, (step,) = await app.status(other), await app.steps(other)
+        assert (status.task, status.state, dict(status)["result"], step.name) == ("invoice", "done", None, "write")
+        for result in (status.result, step.result):
+            with pytest.raises(EnqueueError, match="report was dropped"):
+                str(result)
+        with pytest.raises(EnqueueError, match="report was dropped"):
+            await anext(app.stream(other))
+        for own in (same, other.id):
+            assert (await app.status(own)).result == (await app.steps(own))[0].result == "invoice"
+            assert [item async for item in app.stream(own)] == []
         (entry,) = await app.batch_results(batch.id)
         assert (entry.kind, entry.state, entry.result) == ("report", State.CANCELLED, None)
         for in_step in (False, True):

@@ -76,7 +76,7 @@ lazy from rota.queue.client.io.streams import NextItems, read_stream, read_strea
 lazy from rota.queue.io.batch_results import read_results
 lazy from rota.queue.io.statements import queue_statements
 lazy from rota.queue.io.store import Store
-lazy from rota.queue.key_sharing import id_for_tenant, other_task_problem
+lazy from rota.queue.key_sharing import id_for_tenant, other_task_problem, own_result
 lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.recorder import StatsRecorder
 lazy from rota.queue.monitor.overview import Viewer
@@ -922,6 +922,7 @@ class App(Declarations):
 
         Raises:
             JobNotFound: No job has this ID.
+            EnqueueError: `job` is a duplicate whose key was held by a job of another task.
             SettingsError: The offset is not an integer of at least 0.
             DatabaseError: The database cannot be used.
         """
@@ -929,6 +930,8 @@ class App(Declarations):
 
         async def opening() -> NextItems:
             await self._check_wait(job_id)
+            if isinstance(job, Enqueued) and job._task is not None:
+                await self._check_task(job)
             return await self._backend.stream(job_id)
 
         return read_stream(opening, checked_offset(offset))
@@ -955,6 +958,8 @@ class App(Declarations):
         (row,) = rows
         waiting.polled(job_id, ended=row.state in ENDED)
         result = self._registry.result_in_status(row)
+        if row.state is State.DONE:
+            result = own_result(job, row.kind, result)
         return status_of(row, result=result, waits=await backend.waits(job_id) if is_deferred(row) else ())
 
     @joining.reads
@@ -971,9 +976,9 @@ class App(Declarations):
         job_id = job_id_of(job)
         steps = await self._backend.steps(job_id)
         # Retention may have deleted the job, and only some of its steps.
-        if not await (await self._queue_with(job=job_id)).show(job_id):
+        if not (rows := await (await self._queue_with(job=job_id)).show(job_id)):
             raise not_found(job_id)
-        return [step_status_of(step) for step in steps]
+        return [step_status_of(step, job=job, kind=rows[0].kind) for step in steps]
 
     @joining.reads
     async def position(self, job: JobId | Enqueued) -> QueuePosition | None:
@@ -1353,4 +1358,6 @@ class SyncApp:
         """
         job_id, offset = job_id_of(job), checked_offset(offset)
         self._app._check_wait_sync(job_id)
+        if isinstance(job, Enqueued) and job._task is not None:
+            self._app._backend.wait_for(lambda: self._app._check_task(job))
         return read_stream_sync(self._app._backend.stream_sync(job_id), offset)

@@ -4,11 +4,12 @@
 """
 
 import json
-from typing import Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self
 
 from rota.errors import EnqueueError
 from rota.model.ids import JobId
 from rota.queue.job import Dedupe, Enqueued, FoundJob, NewJob
+from rota.queue.payloads.losses import Unrestored
 
 KEY_ADVICE: Final = (
     "Keys are global: put the tenant in the key, or give every enqueue of shared work tenant=rota.NO_TENANT"
@@ -41,7 +42,10 @@ def key_in_use(key: str, tenant: str | None) -> str:
     """Returns why a job of this tenant cannot have the key, like the SQL function `refuse_key`."""
     own = "no tenant" if tenant is None else f"the tenant {json.dumps(tenant, ensure_ascii=False)}"
     other = "a tenant" if tenant is None else "another tenant, or for none"
-    return f"has {own}, but its key {json.dumps(key, ensure_ascii=False)} is in use for {other}. {KEY_ADVICE}"
+    return (
+        f"has {own}, but its key {json.dumps(key, ensure_ascii=False)} is in use for {other}. {KEY_ADVICE}. Jobs that "
+        "inherit their tenants share a key only if they pass the same arguments, including those that have a default"
+    )
 
 
 def id_for_tenant(found: FoundJob, key: Dedupe, tenant: str | None) -> JobId:
@@ -56,12 +60,24 @@ def id_for_tenant(found: FoundJob, key: Dedupe, tenant: str | None) -> JobId:
 
 def other_task_problem(added: Enqueued, kind: str) -> str | None:
     """Returns why the result of an enqueue's job, which belongs to the task `kind`, is not that of the enqueue."""
-    if added._task in (None, kind):
+    if added._task is None or added._task == kind:
         return None
+    return dropped_for_other_task(added._task, added.id, kind)
+
+
+def dropped_for_other_task(task: str, job_id: JobId | str, kind: str) -> str:
+    """Returns why an enqueue of `task` has no result."""
     return (
-        f"The enqueue of {added._task} was dropped, because job {added.id} of the task {kind} held its key. Put the "
-        "task's name in the key. To wait for that job's result instead, pass job.id."
+        f"The enqueue of {task} was dropped, because job {job_id} of the task {kind} held its key. Put the task's "
+        "name in the key. To read that job's result instead, look the job up by its ID."
     )
+
+
+def own_result(job: object, kind: str, result: Any) -> Any:
+    """Returns a result for a status, or a value that raises when it is used if `job` is a duplicate of another task."""
+    if isinstance(job, Enqueued) and (problem := other_task_problem(job, kind)):
+        return Unrestored(problem, None, EnqueueError)
+    return result
 
 
 def _sorted(payload: str) -> str:

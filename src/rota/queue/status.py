@@ -8,6 +8,7 @@ import msgspec
 
 from rota.model.ids import JobId
 from rota.queue.job import ENDED, JobRow, State
+from rota.queue.key_sharing import own_result
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at
 from rota.queue.payloads.codec import readable
 from rota.queue.record import Record
@@ -26,7 +27,8 @@ class JobStatus(Record, frozen=True):
         progress: The last stored arguments of `ctx.progress`: `fraction`, `text` and any others. A worker stores them
             about once a second, and when the run ends.
         result: The return value of a job that is `done`, as `App.result` returns it. Otherwise None. If it cannot be
-            restored whole, using it raises `PayloadError`, and `dict(status)` has its stored JSON.
+            restored whole, using it raises `PayloadError`, and `dict(status)` has its stored JSON. For a duplicate
+            whose key was held by a job of another task, using it raises `EnqueueError`, and `dict(status)` has None.
         error: Why the last try failed, or why the job was postponed or cancelled. None for a job that is `done`.
         created_at: When the job was enqueued.
         run_after: When it is or was due. For a job that waits for a retry, this is the time of the next try. None
@@ -94,15 +96,15 @@ class StepStatus(Record, frozen=True):
     abandoned: bool = False
 
 
-def step_status_of(step: Step) -> StepStatus:
-    """Builds a status from a stored step."""
+def step_status_of(step: Step, *, job: object = None, kind: str = "") -> StepStatus:
+    """Builds a status from a stored step of the task `kind`. `job` is the value by which the caller names its job."""
     is_timed = step.state is StepState.WAITING and step.type is not StepType.JOIN and step.due_at != NEVER
     return StepStatus(
         name=step.name,
         type=step.type,
         state=step.state,
         number=step.number,
-        result=None if step.result is None else readable(step.result),
+        result=None if step.result is None else own_result(job, kind, readable(step.result)),
         tries=step.tries,
         error=None if step.state is StepState.DONE else step.error,
         started_at=step.started_at,

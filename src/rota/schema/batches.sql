@@ -28,7 +28,7 @@ DECLARE
     batch_ids uuid[];
 BEGIN
     -- The users of a tenant can read its jobs, so a job that gets another's result or error has none.
-    UPDATE :"schema".open_jobs AS o SET tenant = NULL
+    UPDATE :"schema".open_jobs AS o SET tenant = NULL, trace = :"schema".shared_trace(o.trace, NULL)
     FROM :"schema".dependencies AS d
     WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND NOT d.final
       AND (d.result <> 'null' AND d.kind = o.kind OR d.error IS NOT NULL AND NOT d.other_tenant)

@@ -290,7 +290,8 @@ CREATE FUNCTION :"schema".refuse_key(number bigint, key text, tenant text) RETUR
 BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
         'rota: job %s of this enqueue has %s, but its key %s is in use for %s. Keys are global: put the tenant in the key, '
-        'or give every enqueue of shared work tenant=rota.NO_TENANT',
+        'or give every enqueue of shared work tenant=rota.NO_TENANT. Jobs that inherit their tenants share a key only if '
+        'they pass the same arguments, including those that have a default',
         number, coalesce('the tenant ' || to_json(tenant), 'no tenant'), to_json(key),
         CASE WHEN tenant IS NULL THEN 'a tenant' ELSE 'another tenant, or for none' END);
 END
@@ -312,6 +313,30 @@ BEGIN
 END
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".refuse_key, :"schema".can_share_key TO PUBLIC;
+
+-- The `trace` of a job that loses its tenant. Every tenant can read such a job, so it keeps only the metadata that the
+-- `other` one has too. queue/arguments/metadata.py has the same rule.
+CREATE FUNCTION :"schema".shared_trace(trace text, other text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    context text := nullif(split_part(trace, chr(10), 1), '');
+    own     jsonb;
+    theirs  jsonb;
+BEGIN
+    own := substring(trace FROM '\n(.+)');
+    theirs := substring(other FROM '\n(.+)');
+    IF own = theirs THEN
+        RETURN trace;
+    END IF;
+    -- The notes describe all entries, so they cannot be kept, and neither can an entry that needs them.
+    RETURN (SELECT nullif(concat(context, chr(10) || jsonb_object_agg(e.key, e.value)::text), '')
+            FROM jsonb_each(own) AS e
+            WHERE e.value = theirs -> e.key AND e.key <> '$notes'
+              AND coalesce(own #> ARRAY['$notes', 'p', e.key], theirs #> ARRAY['$notes', 'p', e.key]) IS NULL);
+EXCEPTION WHEN data_exception THEN
+    RETURN context;  -- A stored job may have text there that is not a JSON object.
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".shared_trace TO PUBLIC;
 
 -- Applies job `number` of an enqueue to the job that holds its key. The result is joined if that job stands in for it.
 -- Otherwise the key may be free. Claims skip a job of the queued scope until the caller has committed.
@@ -394,7 +419,10 @@ BEGIN
                              ELSE least(j.run_after, due) END,
             queue = coalesce(duplicate.queue, j.queue),
             timeout_s = coalesce(duplicate.timeout_s, j.timeout_s),
-            trace = CASE WHEN strpos(duplicate.trace, chr(10)) > 0 THEN duplicate.trace ELSE j.trace END,
+            trace = CASE WHEN strpos(duplicate.trace, chr(10)) > 0
+                              AND (duplicate.tenant IS NULL OR duplicate.tenant = j.tenant) THEN duplicate.trace
+                         WHEN j.tenant IS NULL OR j.tenant = duplicate.tenant THEN j.trace
+                         ELSE :"schema".shared_trace(j.trace, duplicate.trace) END,
             limit_key = coalesce(duplicate.limit_key, j.limit_key),
             key_concurrency = CASE WHEN duplicate.limit_key IS NULL THEN j.key_concurrency ELSE duplicate.key_concurrency END,
             key_rate_count = CASE WHEN duplicate.limit_key IS NULL THEN j.key_rate_count ELSE duplicate.key_rate_count END,
@@ -402,7 +430,7 @@ BEGIN
         WHERE j.id = job_id;
     ELSE
         IF job.tenant <> duplicate.tenant THEN
-            PERFORM :"schema".share_job(job_id, duplicate.tenant);
+            PERFORM :"schema".share_job(job_id, duplicate.tenant, duplicate.trace);
         END IF;
         IF job.state = 'queued' AND job.priority < coalesce(duplicate.priority, 0) AND job.dedupe_key <> 'pass:' || job.kind THEN
             INSERT INTO :"schema".priority_requests VALUES (coalesce(at, now()), 'priority', '', job_id, coalesce(duplicate.priority, 0));
@@ -527,6 +555,8 @@ BEGIN
         SELECT * INTO twin FROM :"schema".ended_jobs AS e WHERE e.id = outcome.awaited_id;
         UPDATE :"schema".open_jobs AS o
         SET tenant = CASE WHEN o.tenant = twin.tenant THEN o.tenant END,
+            trace = CASE WHEN o.tenant IS NULL OR o.tenant = twin.tenant THEN o.trace
+                         ELSE :"schema".shared_trace(o.trace, twin.trace) END,
             started_at = coalesce(twin.started_at, o.started_at)
         WHERE o.id = outcome.job_id;
         UPDATE :"schema".open_jobs AS o

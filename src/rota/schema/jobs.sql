@@ -386,11 +386,11 @@ END
 $function$;
 
 -- A queued job that also stands in for another tenant's duplicate loses a tenant that it has only inherited.
-CREATE FUNCTION :"schema".share_job(job_id uuid, with_tenant text) RETURNS void
+CREATE FUNCTION :"schema".share_job(job_id uuid, with_tenant text, with_trace text DEFAULT NULL) RETURNS void
     LANGUAGE plpgsql SET enable_seqscan = off AS $function$
 BEGIN
     IF (SELECT o.tenant <> with_tenant AND o.tenant_from IS NOT NULL FROM :"schema".open_jobs AS o WHERE o.id = job_id) THEN
-        UPDATE :"schema".open_jobs AS j SET tenant = NULL
+        UPDATE :"schema".open_jobs AS j SET tenant = NULL, trace = :"schema".shared_trace(j.trace, with_trace)
         WHERE j.id = (SELECT o.id FROM :"schema".open_jobs AS o WHERE o.id = job_id AND :unindexed(o.state) = 'queued'
                       FOR NO KEY UPDATE SKIP LOCKED);
     END IF;

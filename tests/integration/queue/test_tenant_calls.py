@@ -158,12 +158,13 @@ async def test_a_filter_skips_the_jobs_of_other_tenants(migrated_dsn, in_memory)
                 assert await app.jobs.count(tenant="globex") == await app.jobs.count(ids=[jobs["globex"]]) == 1
                 await app.jobs.cancel(**wanted)
                 assert await app.jobs.count(tenant="globex", state="queued") == 1
+                assert len((await app.jobs.cancel(tenant=rota.NO_TENANT, **wanted)).changed) == 1
                 await app.cancel(jobs["globex"])
                 await app.jobs.retry(state="cancelled", **wanted)
 
             await in_job(app, body, queue.drain if in_memory else lambda: testing.drain(app))
             states = {job.tenant: job.state for job in await app.jobs.list(task="remind")}
-            assert states == {"acme": "queued", None: "queued", "globex": "cancelled"}
+            assert states == {"acme": "queued", None: "cancelled", "globex": "cancelled"}
 
 
 async def test_webhooks_stay_with_the_tenant(migrated_dsn):

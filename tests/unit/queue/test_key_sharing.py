@@ -19,5 +19,6 @@ def test_a_synchronous_caller_does_not_get_the_result_of_another_task():
         app.sync.enqueue("invoice", dedupe=key)
         new = app.new("report", dedupe=key)
         for job in (app.sync.enqueue(new), *app.sync.enqueue_many([new]), *app.sync.enqueue_batch([new]).jobs):
-            with pytest.raises(rota.EnqueueError, match="report was dropped"):
-                app.sync.result(job)
+            for read in (app.sync.result, app.sync.stream):
+                with pytest.raises(rota.EnqueueError, match="report was dropped"):
+                    read(job)

@@ -25,6 +25,7 @@ REVOKED: Final = "celery_revoked"
 _NOTES: Final = "$notes"
 _decode: Final = decoder(Any)
 _read: Final = msgspec.json.Decoder(dict[str, Any]).decode
+_sorted: Final = msgspec.json.Encoder(order="sorted").encode
 _encode: Final = partial(encode, bytes_max=METADATA_BYTES_MAX, as_text=True)
 
 
@@ -64,6 +65,20 @@ def _stored(trace: str | None) -> dict[str, Any]:
         return _read(text) if text else {}
     except msgspec.DecodeError, RecursionError:
         return {}
+
+
+def shared_trace(trace: str | None, other: str | None) -> str | None:
+    """Returns the `trace` of a job that loses its tenant, like the SQL function `shared_trace`.
+
+    Every tenant can read such a job, so it keeps only the metadata that the `other` one has too.
+    """
+    own, theirs = _stored(trace), _stored(other)
+    if _sorted(own) == _sorted(theirs):
+        return trace
+    # The notes describe all entries, so they cannot be kept, and neither can an entry that needs them.
+    with_notes = {key for one in (own, theirs) for key in one.pop(_NOTES, {}).get("p", ())}
+    common = (own.keys() & theirs.keys()) - with_notes
+    return with_metadata(trace, {key: own[key] for key in sorted(common) if _sorted(own[key]) == _sorted(theirs[key])})
 
 
 def with_metadata(trace: str | None, metadata: object) -> str | None:

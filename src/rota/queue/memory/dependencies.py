@@ -11,6 +11,7 @@ from itertools import compress, pairwise
 from msgspec import structs
 
 from rota.model.ids import JobId
+from rota.queue.arguments.metadata import shared_trace
 from rota.queue.job import ENDED, JobRow, NewJob, OnDuplicate, State
 from rota.queue.memory.placeholders import Placeholder, end_placeholder
 from rota.queue.memory.rows import MemoryRows
@@ -257,6 +258,7 @@ class MemoryDependencies:
             payload=newest.payload,
             _payload_notes=newest._payload_notes,
             tenant=tenant,
+            trace=row.trace if tenant == row.tenant else shared_trace(row.trace, twin.trace),
             dedupe_key=twin.dedupe_key,
             dedupe_scope=twin.dedupe_scope,
             run_after=self.held.pop(row.id),

@@ -14,6 +14,7 @@ from msgspec import structs
 from rota.errors import PayloadError
 from rota.model.ids import JobId
 from rota.model.stored_options import OPTIONS
+from rota.queue.arguments.metadata import shared_trace
 from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, Scope, State
 from rota.queue.key_sharing import KeyUser
 from rota.queue.memory.dependencies import MemoryDependencies
@@ -104,7 +105,7 @@ class MemoryDuplicates:
             row = self._change(row, job, dedupe, at)
         else:
             if row.id in self._rows.tenant_from and job.tenant not in (None, row.tenant):
-                row = self._rows.write(row, tenant=None)
+                row = self._rows.write(row, tenant=None, trace=shared_trace(row.trace, job.trace))
             if row.dedupe_key != key_of(row.kind):
                 row = self._rows.write(row, priority=max(row.priority, job.priority or 0))
         has_deadline = row.expires_at or row.id in self._rows.expires_s
@@ -182,6 +183,10 @@ class MemoryDuplicates:
             notes = job._payload_notes
         progress = self._rows.progress_for(row, payload, is_merged=dedupe.twin is OnDuplicate.MERGE)
         tenant = job.tenant if job.tenant == row.tenant else None
+        if job.tenant != tenant:
+            newer_columns.pop("trace", None)
+        if row.tenant != tenant:
+            newer_columns.setdefault("trace", shared_trace(row.trace, job.trace))
         self._rows.received_notes.pop(row.id, None)
         return self._rows.write(
             row,

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from rota.model.ids import JobId
+from rota.queue.arguments.metadata import shared_trace
 from rota.queue.conditions import Conditions
 from rota.queue.job import JobRow, NewJob, State
 from rota.queue.memory.rows import MemoryRows
@@ -63,7 +64,7 @@ def end_placeholder(
     if outcome.other_tenant and outcome.state is not State.DONE:
         error = f"Its duplicate, a job of another tenant, ended as {outcome.state}"
     has_holders_data = outcome.result not in (None, "null") or (error is not None and not outcome.other_tenant)
-    keeps_tenant = row.tenant == holders_tenant or not has_holders_data
+    keeps_tenant = row.tenant in (None, holders_tenant) or not has_holders_data
     return rows.write(
         row,
         state=outcome.state,
@@ -71,6 +72,7 @@ def end_placeholder(
         _result_notes=outcome.notes,
         last_error=error,
         tenant=row.tenant if keeps_tenant else None,
+        trace=row.trace if keeps_tenant else shared_trace(row.trace, None),
         run_after=due,
         finished_at=at,
     )

@@ -53,8 +53,8 @@ class Lost:
 class Unrestored(Lost):
     """Stands for a value that is stored as `json`, but that this process cannot restore."""
 
-    def __init__(self, message: str, json: Any) -> None:
-        super().__init__(message)
+    def __init__(self, message: str, json: Any, error: type[Exception] = PayloadError) -> None:
+        super().__init__(message, error)
         self._json = json
 
     __class__ = property(Lost._refuse)

@@ -56,7 +56,8 @@ class Jobs:
 
     Each method takes the conditions `task`, `state`, `tenant`, `queue`, `metadata`, `payload`, `ids`, `older_s`,
     `newer_s` and `since_s`. It raises `SettingsError` if one of them is None or empty, except that `ids=[]` matches no
-    job. In a tenant's job, the jobs of other tenants match only if `tenant` or `ids` names them.
+    job. In a tenant's job, the jobs of other tenants match only if `tenant` or `ids` names them. For `retry` and
+    `cancel`, that also applies to the jobs without a tenant.
 
     With `conn`, your own connection as for `App.enqueue`, a method runs in its transaction and sees that transaction's
     jobs. See docs/guide/managing-jobs.md.
@@ -203,6 +204,9 @@ async def _filter(conditions: CheckedConditions, source: JobSource) -> SearchFil
 async def _filter_for_action(conditions: CheckedConditions, source: JobSource) -> SearchFilter:
     """Like `_filter`. A condition that cannot be checked in some job raises here, before any job is changed."""
     wanted = await _filter(conditions, source)
+    if wanted.caller_tenant is not None:
+        # Other tenants may depend on a job without a tenant.
+        wanted = replace(wanted, tenant=wanted.caller_tenant, caller_tenant=None)
     if wanted.has_fields:
         await source.count(wanted)
     return wanted

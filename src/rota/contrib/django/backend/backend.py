@@ -115,7 +115,7 @@ class RotaBackend(BaseTaskBackend):
         else:
             # The holder of a key may have been pruned, or may not be one of Django's tasks.
             with suppress(TaskResultDoesNotExist):
-                result = self.get_result(result.id)
+                result = results.for_duplicate(task, self.get_result(result.id))
         return result
 
     def _prepare(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[App, Route, Arguments]:

@@ -2,9 +2,9 @@
 
 import builtins
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
-from typing import Any, Final, Protocol, runtime_checkable
+from typing import Any, Final, NoReturn, Protocol, runtime_checkable
 
 import msgspec
 from django.conf import settings
@@ -15,12 +15,14 @@ from rota.contrib.django import conf
 from rota.contrib.django.backend import interface
 from rota.contrib.django.backend.interface import TaskError, TaskResult, TaskResultStatus
 from rota.contrib.django.backend.kinds import Arguments, Route
+from rota.errors import EnqueueError
 from rota.model.ids import JobId, time_of
 from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.history.tries import UNCOUNTED, Try, TryEnd
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_sql
 from rota.queue.job import ClaimedJob, JobRow, State
+from rota.queue.key_sharing import dropped_for_other_task
 from rota.queue.payloads.noted import json_values, noted
 from rota.queue.payloads.scalars import from_json
 
@@ -37,6 +39,17 @@ CANCELLED: Final = "rota.errors.JobCancelled"
 @runtime_checkable
 class _InMemory(Protocol):
     def history(self, job_id: JobId) -> tuple[JobRow, list[Try]] | None: ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _OtherTaskResult(TaskResult):
+    """The state of a job that has held the key of another task's enqueue."""
+
+    dropped_task: str
+
+    @property
+    def return_value(self) -> NoReturn:
+        raise EnqueueError(dropped_for_other_task(self.dropped_task, self.id, self.task.module_path))
 
 
 def read_history(app: App, job_id: JobId) -> tuple[JobRow, list[Try]] | None:
@@ -149,6 +162,14 @@ def new_result(task: Any, job_id: JobId, arguments: Arguments, **fields: Any) ->
     fields["enqueued_at"] = time_of(job_id)
     fields = {name: _in_django(value) if isinstance(value, datetime) else value for name, value in fields.items()}
     return TaskResult(task=task, id=str(job_id), args=arguments.args, kwargs=arguments.kwargs, **(unstarted | fields))
+
+
+def for_duplicate(task: Any, holder: Any) -> Any:
+    """Returns the `TaskResult` for a duplicate of `task`, given that of the job which holds its key."""
+    if holder.task.module_path == task.module_path:
+        return holder
+    values = {field.name: getattr(holder, field.name) for field in fields(holder) if field.init}
+    return _OtherTaskResult(**values, dropped_task=task.module_path)
 
 
 def with_return_value(result: Any, value: Any) -> Any:

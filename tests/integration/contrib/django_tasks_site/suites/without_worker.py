@@ -79,6 +79,18 @@ class Enqueueing(TestCase):
         self.assertIsNone(Job.objects.get(pk=tasks.add.enqueue(1).id).order_key)
         self.assertRaisesRegex(rota.EnqueueError, "Did you mean order_key", add.using, orderkey="a")
 
+    def test_a_duplicate_does_not_get_the_return_value_of_another_task(self):
+        add, other = (one.using(dedupe=rota.open_key("k")) for one in (tasks.add, task(takes_context=True)(hinted)))
+        with in_memory(app) as queue:
+            _, same, dropped = add.enqueue(1, 2), add.using(queue_name="Mail.Out").enqueue(1, 2), other.enqueue([5])
+            queue.sync.drain(reraise=True)
+            same.refresh()
+            dropped.refresh()
+            self.assertEqual(same.return_value, default_task_backend.get_result(dropped.id).return_value)
+        self.assertTrue(dropped.is_finished)
+        for result in (dropped, copy.copy(dropped)):
+            self.assertRaisesRegex(rota.EnqueueError, "hinted was dropped", getattr, result, "return_value")
+
     def test_annotations_need_not_be_resolvable(self):
         add = task(takes_context=True)(hinted)
         self.assertRaisesRegex(TypeError, "missing a required argument", add.enqueue)
