@@ -133,6 +133,21 @@ async def test_a_condition_that_cannot_be_checked_changes_no_job(program: Progra
     assert await program.app.jobs.count(state="queued") == 2
 
 
+async def test_a_value_outside_the_declared_type_is_refused_unless_a_job_has_it(program: Program) -> None:
+    await program.remind.aenqueue(1)
+    faxes = {"task": program.remind, "payload": {"channel": "fax"}}
+    with pytest.raises(rota.SettingsError, match='channel is one of "e", "s"'):
+        await program.app.jobs.cancel(**faxes)
+    with pytest.raises(rota.SettingsError, match="channel is one of EMAIL, SMS"):
+        await program.typed("channel=fax")
+
+    without_the_task = rota.App()
+    old = await program.app.enqueue(without_the_task.new("remind", {"user": 2, "channel": "fax"}))
+    assert await program.ids(**faxes) == await program.typed("channel=fax") == [old.id]
+    await program.app.jobs.cancel(**faxes)
+    assert await program.app.jobs.count(state="queued", **faxes) == 0
+
+
 async def test_celerys_arguments_are_found_without_a_task_and_among_large_ones(program: Program) -> None:
     @Celery(set_as_current=False).task(shared=False)
     def mail(body, user, lang="en") -> None: ...

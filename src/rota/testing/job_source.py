@@ -13,7 +13,7 @@ from rota.queue.arguments.metadata import metadata_of
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import JobRow, State
 from rota.queue.memory.store import MemoryStore
-from rota.queue.monitor.fields import FieldTests, value_at
+from rota.queue.monitor.fields import FieldTests, FilterError, evidence, value_at
 from rota.queue.monitor.search import SearchFilter
 from rota.queue.monitor.waits import is_deferred
 from rota.queue.payloads.comparison import parse_json
@@ -68,6 +68,17 @@ class MemoryJobSource:
 
     def _matching(self, wanted: SearchFilter) -> list[JobRow]:
         tests = FieldTests(wanted, {})
+        for match, error in tests.mistakes.items():
+            wider = evidence(wanted, match)
+            try:
+                found = self._passing(wider, FieldTests(wider, {}))
+            except FilterError:  # That job may have the value, and the whole filter may leave it out.
+                continue
+            if not found:
+                raise error
+        return self._passing(wanted, tests)
+
+    def _passing(self, wanted: SearchFilter, tests: FieldTests) -> list[JobRow]:
         return [
             job
             for job in reversed(rows_of(self._store))

@@ -12,7 +12,7 @@ from typing import Any, Final
 from django.core.exceptions import FieldError, ValidationError
 from django.db.models import F, Q, QuerySet, TextField
 
-from rota.contrib.django.job_lookups import InQueue, argument_checks
+from rota.contrib.django.job_lookups import InQueue, argument_checks, in_either_place, is_list, is_task, task_condition
 
 SYNONYMS: Final = {"task": "kind", "worker": "leased_by"}
 """The field that each of the manual's words stands for."""
@@ -36,13 +36,24 @@ def _condition(path: str, value: Any, own: OwnNames) -> Any:
         if own[name] is not None and rest in ([], ["exact"], ["in"]):
             _check_related(name, value, own[name])
         return path, value
+    if name in ("task", "kind") and (tasks := _tasks(rest, value)) is not None:
+        if name == "task" or any(map(is_task, tasks)):
+            return task_condition(tasks)
+        return "kind__in", tasks
     if name == "queue" and value is not None and len(rest) <= 1 and rest != ["isnull"]:
         lookup = TextField().get_lookup(rest[0] if rest else "exact")
         if lookup is not None:
             return InQueue(lookup, value)
     if name == "payload" and (checks := argument_checks(rest, value)):
-        return Q((path, value), *checks)
+        return Q(in_either_place(rest, value) or (path, value), *checks)
     return _field(path, own), value
+
+
+def _tasks(lookups: list[str], value: Any) -> list[Any] | None:
+    """Returns the tasks or names that a condition lists, or None for another comparison."""
+    if lookups in ([], ["exact"]) and (isinstance(value, str) or is_task(value)):
+        return [value]
+    return list(value) if lookups == ["in"] and is_list(value) else None
 
 
 def _check_related(name: str, given: Any, model: Any) -> None:
@@ -143,7 +154,7 @@ def _selecting(method: Callable[..., Any]) -> Callable[..., Any]:
 
 
 class JobQuerySet(QuerySet):
-    """Takes `task` and `worker` as fields, finds a task's default queue, and checks conditions on arguments."""
+    """Takes `task` and `worker` as fields, finds a task in all of its queues, and checks conditions on arguments."""
 
     filter = _taking_conditions(QuerySet.filter)
     exclude = _taking_conditions(QuerySet.exclude)

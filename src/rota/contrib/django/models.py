@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 from django.db import connections, models, transaction
 
 from rota.contrib.django import conf, dumps, fixtures
-from rota.contrib.django.job_lookups import queue_field, state_field
+from rota.contrib.django.job_lookups import kind_field, queue_field, state_field
 from rota.contrib.django.job_queries import SYNONYMS, JobQuerySet
 from rota.formats.hints import ROTA
 from rota.formats.vocabulary import label
@@ -76,7 +76,7 @@ class Job(models.Model):
     """A job in any state. The model is read-only: `save` and `delete` raise `TypeError`."""
 
     id = models.UUIDField(primary_key=True)
-    kind = models.TextField("task")
+    kind = kind_field()
     tenant = models.TextField(null=True)
     state = state_field(choices=[(state.value, label(state.value)) for state in State])
     priority = models.IntegerField()

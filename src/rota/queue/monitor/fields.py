@@ -12,7 +12,7 @@ from rota.errors import SettingsError
 from rota.queue.failures import JobFailure
 from rota.queue.job import ENDED, MESSAGE_KIND, State
 from rota.queue.monitor.search import Path, PayloadMatch, SearchFilter
-from rota.queue.payloads.comparison import Value, keys_of, value_of
+from rota.queue.payloads.comparison import EXAMPLES, Value, keys_of, parse_json, value_of
 from rota.queue.payloads.signatures import Field, Signature, digest, path_key
 from rota.settings import WEBHOOK_KIND
 
@@ -117,6 +117,25 @@ class FieldTest:
         hiding = self._hiding_keys()
         return (*hiding, "args") if self._is_unplaced else hiding
 
+    def misfit(self) -> str | None:
+        """Returns why no value of the declared type meets the condition, if that is certain."""
+        # Django and Celery do not check arguments against annotations.
+        if self._signature is None or self._signature.layout != "rota":
+            return None
+        for depth, (level, key) in enumerate(zip(self._levels, self._path[1:], strict=False), 1):
+            if level.field.is_closed and level.field.name_of(key) is None:
+                fields = ", ".join(level.field.fields)
+                return f"{'.'.join(self._path[:depth])} has no field {key!r}. Its fields: {fields}"
+        name, field = ".".join(self._path), self.field
+        if self.value.as_json == "null":
+            return None
+        if field.choices and all(self._compare(parse_json(choice)) is False for choice in field.choices):
+            names = {value: member for member, value in field.members.items() if self.match.source == "typed"}
+            return f"{name} is one of {', '.join(names.get(choice, choice) for choice in field.choices)}"
+        if field.form is not None and not self.value.has_form(field.form):
+            return f"{name} is a {field.form}. Write it like {EXAMPLES[field.form]}"
+        return None
+
     def check(self, read: Reader) -> bool | str:
         """Returns whether a job meets the condition, or why that cannot be said."""
         stored = _first(read, self.places)
@@ -189,6 +208,10 @@ class FieldTests:
         wanted: The filter. Its own signatures take precedence.
         declared: The signatures that workers have stored.
 
+    Attributes:
+        mistakes: The error for each condition that looks mistaken. A store raises it if none of the jobs in
+            `evidence` meets that condition, because a job from earlier code may have any value.
+
     Raises:
         FilterError: None of the filter's tasks has an argument that it names, or the argument is hidden.
     """
@@ -204,9 +227,18 @@ class FieldTests:
         self.for_open = [FieldTest(match, None) for match in matches]
         # An ended job of a task that no worker declares is left over from code that has been removed.
         self.for_ended = [FieldTest(match, None, may_have_defaults=bool(wanted.kinds)) for match in matches]
-        if wanted.kinds and signatures.keys() >= set(wanted.kinds):
+        is_described = bool(wanted.kinds) and signatures.keys() >= set(wanted.kinds)
+        if is_described:
             self._check_names(matches, signatures)
         self._check_hidden({name.casefold() for name in wanted.hidden})
+        kinds = [kind for kind, one in signatures.items() if wanted.kinds or one is not PLAIN]
+        self.mistakes: dict[PayloadMatch, FilterError] = {}
+        for index, match in enumerate(matches):
+            tests = [self.by_kind[kind][index] for kind in kinds]
+            # Without a task, a program may mean one that nothing declares.
+            is_judged = is_described or (not wanted.kinds and match.source == "typed")
+            if reason := _mistake(match, tests if is_judged else []):
+                self.mistakes[match] = FilterError(f"Invalid payload filter {match}: {reason}.")
 
     def _check_names(self, matches: Sequence[PayloadMatch], signatures: Mapping[str, Signature]) -> None:
         for index, match in enumerate(matches):
@@ -249,6 +281,25 @@ class FieldTests:
         if error is not None:
             raise error
         return True
+
+
+def evidence(wanted: SearchFilter, match: PayloadMatch) -> SearchFilter:
+    """Returns the filter for all jobs of the same tasks and tenant that meet one of its conditions."""
+    return SearchFilter(
+        kinds=wanted.kinds,
+        tenant=wanted.tenant,
+        caller_tenant=wanted.caller_tenant,
+        payload=(match,),
+        signatures=wanted.signatures,
+    )
+
+
+def _mistake(match: PayloadMatch, tests: Sequence[FieldTest]) -> str | None:
+    """Returns what is wrong with a condition, if it fits none of the tasks that take its argument."""
+    if match.source == "typed" and match.value == "None":
+        return 'write null for a missing value, or "None" for the text'
+    reasons = [test.misfit() for test in tests if test.is_known]
+    return reasons[0] if reasons and all(reasons) else None
 
 
 def value_at(document: Any, path: Path) -> Any:

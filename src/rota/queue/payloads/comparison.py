@@ -6,9 +6,10 @@ stored as digests, so a filter can be compared with a default that may be a secr
 
 import json
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime, time, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, Final, Literal
 
@@ -16,11 +17,22 @@ import msgspec
 
 type Declared = Literal["text", "decimal"] | None
 """What a declared type says about a stored string: it is only text, it is a number, or it may be either."""
+type Form = Literal["boolean", "number", "duration", "datetime", "date", "UUID"]
+"""A declared type that only some values of a filter can equal."""
 type Source = Literal["typed", "quoted", "number", "text"]
 """Whether a person has typed a value, with or without quotes, or a program has passed a number or a string."""
 
 PLACES_MAX: Final = 30
 """A string with more decimal places is only text, so that an index can look up every spelling of a number."""
+
+EXAMPLES: Final[Mapping[Form, str]] = {
+    "boolean": "true or false",
+    "number": "7 or 9.9",
+    "duration": "PT1H or PT90S, or pass a timedelta",
+    "datetime": "2027-01-31T09:00Z",
+    "date": "2027-01-31",
+    "UUID": "0192f3a4-5b6c-7d8e-9f01-23456789abcd",
+}
 
 parse_json: Final = json.JSONDecoder(parse_float=Decimal, parse_int=Decimal).decode
 """Parses JSON with every digit of its numbers."""
@@ -54,6 +66,23 @@ class Value:
     doubts: frozendict[str, str]
     as_json: str | None
     pattern: str | None
+
+    def has_form(self, form: Form) -> bool:
+        """Returns whether it can equal a value of this type, or has a doubt that says more about one."""
+        sorts = {key.partition(":")[0] for key in self.keys}
+        match form:
+            case "boolean":
+                return self.as_json in ("true", "false")
+            case "number":
+                return "decimal" in sorts or self.text.lstrip("-").lower() in ("nan", "inf", "infinity")
+            case "datetime":
+                return _DATE.match(self.text) is not None
+            case "date":
+                with suppress(ValueError):
+                    return date.fromisoformat(self.text).isoformat() == self.text
+                return False
+            case _:
+                return form.lower() in sorts
 
     def spellings(self) -> list[str] | None:
         """Returns the JSON of all stored values with one of its keys or doubts, or None if there are too many."""

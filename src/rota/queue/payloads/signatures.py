@@ -8,10 +8,12 @@ import inspect
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from datetime import date, datetime, timedelta
 from decimal import Decimal
-from enum import Enum
+from enum import Enum, Flag
 from inspect import Parameter
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, get_args, get_origin
+from uuid import UUID
 
 import msgspec
 from msgspec import Struct
@@ -20,7 +22,7 @@ from msgspec.structs import replace
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, records
 from rota.queue.payloads.codec import encode
-from rota.queue.payloads.comparison import Declared, keys_of, parse_json
+from rota.queue.payloads.comparison import Declared, Form, keys_of, parse_json
 from rota.queue.payloads.plans import ANY, Plan, Shape, plan_of
 from rota.reflection.introspection import signature_of
 
@@ -34,6 +36,16 @@ FIELDS_MAX: Final = 200
 MEMBERS_MAX: Final = 300
 """The largest enum whose members a filter can name. It has room for the countries."""
 
+_FORMS: Final[dict[type, Form]] = {
+    bool: "boolean",
+    int: "number",
+    float: "number",
+    Decimal: "number",
+    timedelta: "duration",
+    datetime: "datetime",
+    date: "date",
+    UUID: "UUID",
+}
 _POSITIONAL: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _VARIADIC: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
@@ -46,9 +58,12 @@ class Field(Struct, frozen=True, omit_defaults=True):
         type: What its declared type says about a string.
         is_decimal: Whether it is declared as a `Decimal`, which is stored as a string.
         members: For an enum, the JSON value of each name that differs from it.
+        form: Its declared type, if only some values have that.
+        choices: For an enum or a `Literal`, the JSON of all its values.
         default: The digests of its default's keys. A record or dict has them for the `path_key` of each value in it.
         has_unknown_default: Whether it has a default that cannot be compared, such as the result of a factory.
         fields: The fields of a record.
+        is_closed: Whether it is a record that stores no other fields.
         each: The items of a list, or the values of a dict.
         is_cut: Whether it has parts that are not described.
     """
@@ -57,9 +72,12 @@ class Field(Struct, frozen=True, omit_defaults=True):
     type: Declared = None
     is_decimal: bool = False
     members: dict[str, str] = {}
+    form: Form | None = None
+    choices: tuple[str, ...] = ()
     default: dict[str, list[str]] = {}
     has_unknown_default: bool = False
     fields: dict[str, Field] = {}
+    is_closed: bool = False
     each: Field | None = None
     is_cut: bool = False
 
@@ -124,7 +142,7 @@ def path_key(path: Sequence[str]) -> str:
 
 def signature_of_payload(plan: Plan) -> Signature:
     """Describes a handler that takes its payload as one value."""
-    return Signature(_Describer().field(plan, depth=0))
+    return Signature(_Describer().whole(plan, depth=0))
 
 
 def signature_of_parameters(
@@ -160,13 +178,21 @@ class _Describer:
 
     def __init__(self) -> None:
         self._count = 0
+        self._is_plain = False
+
+    def whole(self, plan: Plan, *, depth: int) -> Field:
+        """Describes an argument or a payload. A serializer in it may store other values than it declares."""
+        self._is_plain = False
+        with suppress(Exception):  # An annotation in a class cannot be resolved.
+            self._is_plain = not plan.has_serializer and not any(map(records.has_serializers, plan.record_classes))
+        return self.field(plan, depth=depth)
 
     def parameter(self, parameter: Parameter, function: Callable[..., Any]) -> Field:
         plan = ANY
         # Django and Celery never evaluate an annotation, so it may be anything.
         with suppress(Exception):
             plan = plan_of(annotations.resolve(parameter.annotation, function=function))
-        field, default = self.field(plan, depth=1), parameter.default
+        field, default = self.whole(plan, depth=1), parameter.default
         if default is Parameter.empty:
             return field
         if not records.is_field_info(default):
@@ -177,10 +203,15 @@ class _Describer:
         self._count += 1
         try:
             field = Field(type=_declared(plan), is_decimal=Decimal in plan.classes, members=_members(plan))
+            # A validator in `Annotated` may take values of any type.
+            is_exact = self._is_plain and not any(one.is_any or one.metadata for one in (plan, *plan.members))
+            if is_exact:
+                field = replace(field, form=_form(plan), choices=_choices(plan))
             if not any(member.parts for member in plan.members):
                 return field
             if depth >= DEPTH_MAX or self._count > FIELDS_MAX:
                 return replace(field, is_cut=True)
+            field = replace(field, is_closed=is_exact and all(map(_is_closed, plan.members)))
             return replace(field, fields=self._fields(plan, depth + 1), each=self._each(plan, depth + 1))
         except Exception:  # An annotation in a class cannot be resolved.
             return Field(is_cut=True)
@@ -238,6 +269,31 @@ def _members(plan: Plan) -> dict[str, str]:
     if len(members) > MEMBERS_MAX:
         return {}
     return {one.name: encode(one.value) for one in members if one.name not in values and type(one.value) in (str, int)}
+
+
+def _form(plan: Plan) -> Form | None:
+    forms = {_FORMS.get(cls) for cls in plan.classes}
+    return forms.pop() if len(forms) == 1 else None
+
+
+def _choices(plan: Plan) -> tuple[str, ...]:
+    values: list[Any] = []
+    for member in plan.members:
+        if get_origin(member.bare) is Literal:
+            values += get_args(member.bare)
+        elif issubclass(member.cls, Enum) and not issubclass(member.cls, Flag):
+            values += [one.value for one in member.cls]
+        else:
+            return ()
+    is_simple = len(values) <= MEMBERS_MAX and all(type(value) in (str, int) for value in values)
+    return tuple(map(encode, values)) if is_simple else ()
+
+
+def _is_closed(plan: Plan) -> bool:
+    if plan.shape is not Shape.RECORD or type.__subclasses__(plan.cls) or records.allows_extras(plan.cls):
+        return False
+    config = getattr(plan.cls, "__struct_config__", None)
+    return config is None or (config.tag is None and not config.array_like)
 
 
 def _with_default(field: Field, value: Any, factory: Any) -> Field:

@@ -25,11 +25,13 @@ class FieldQuery:
     """The parameters of `matches.sql` for these tests. Tasks whose jobs are read alike share a numbered plan.
 
     Attributes:
+        mistakes: Those of the tests.
         parameters: Those about fields.
     """
 
     def __init__(self, tests: FieldTests) -> None:
         self._tests = tests
+        self.mistakes = tests.mistakes
         self._numbers: dict[str, int] = {}
         self._paths: list[dict[tuple[bool, Path], int]] = []
         self._fields: list[dict[str, Any]] = []

@@ -20,7 +20,7 @@ from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import State
-from rota.queue.monitor.fields import FieldTests
+from rota.queue.monitor.fields import FieldTests, FilterError, evidence
 from rota.queue.monitor.io.fields import FieldQuery
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of
 from rota.queue.monitor.overview import EVERYTHING, JobCount, Viewer, counted_at
@@ -30,6 +30,8 @@ from rota.queue.payloads.signatures import read_signature
 
 EXAMINED_MAX: Final = 10_000
 """The most jobs that one call compares with a filter, which takes under 100 ms unless the payloads are large."""
+EVIDENCE_MAX: Final = 200_000
+"""The most jobs that are read to prove that a condition is a mistake. With more, it is not refused."""
 UNBOUNDED: Final = sys.maxsize
 """The `examined_max` of a search that continues to its end."""
 SEARCH_S_MAX: Final = 2.0
@@ -52,6 +54,7 @@ class JobSearch:
     """
 
     def __init__(self, database: Database, viewer: Viewer, *, spawn: Spawn | None = None) -> None:
+        self._database = database
         self._sql = monitor_statements(database)
         self._queue_sql = queue_statements(database)
         self._statistics = Statistics(database, spawn=spawn)
@@ -82,6 +85,8 @@ class JobSearch:
         """Returns the ids of up to `limit` matching jobs. To get all, pass `next` as `below` until it is None."""
         if self._hidden(wanted):
             return IdPage([], None)
+        if wanted.payload and below in (None, HIGHEST_ID):
+            await self._refuse_mistakes(wanted)
         lowest, above = await self._id_range(wanted)
         if above != HIGHEST_ID and (wanted.as_of is not None or examined_max is not None):
             above = await self._above_all(wanted, below)
@@ -124,6 +129,17 @@ class JobSearch:
                 return matches
         found = await self.ids(wanted, limit=EXAMINED_MAX, below=below)
         return Matches(len(found.ids), found.next)
+
+    async def _refuse_mistakes(self, wanted: SearchFilter) -> None:
+        """Raises `FilterError` for a condition that neither the declared type nor any stored job can meet."""
+        for match, error in (await self._fields(wanted)).mistakes.items():
+            search = _EvidenceSearch(self._database, self._viewer)
+            try:
+                found = await search.ids(evidence(wanted, match), limit=1, examined_max=EVIDENCE_MAX)
+            except FilterError:  # That job may have the value, and the whole filter may leave it out.
+                continue
+            if not found.ids and found.next is None:
+                raise error
 
     def _hidden(self, wanted: SearchFilter) -> bool:
         """Returns whether the filter asks for a tenant that the viewer may not see."""
@@ -301,6 +317,11 @@ class JobSearch:
         rows = await self._sql.fetch(name, *args, **named)
         ids: list[JobId] = rows[0]["ids"]
         return ids
+
+
+class _EvidenceSearch(JobSearch):
+    async def _refuse_mistakes(self, wanted: SearchFilter) -> None:
+        """Refuses nothing, because its result decides that."""
 
 
 class RangeSearch(JobSearch):

@@ -95,6 +95,20 @@ class ManualsWords(WithJobs):
         self.assertEqual(Job.objects.get(task="moved").state, "running")
         self.assertEqual(Job.objects.values_list("state").get(task="moved"), ("running",))
 
+    def test_an_unknown_state_is_refused(self):
+        for condition in ({"state": "runing"}, {"state__in": ["queued", "Failed"]}, {"state__iexact": "x"}):
+            with self.assertRaisesRegex(ValueError, "use queued, running"):
+                Job.objects.filter(**condition)
+        self.assertEqual(Job.objects.filter(state__iexact="QUEUED").count(), 3)
+        self.client.force_login(User.objects.create_superuser("root"))
+        self.assertEqual(self.client.get("/admin/rota/job/?state__exact=runing").status_code, 302)
+
+    def test_a_task_stands_for_its_name(self):
+        app.sync.enqueue(notify, {}, conn=connection)
+        self.assertEqual(tasks(Job.objects.filter(task=notify)), ["notify"])
+        self.assertEqual(tasks(Job.objects.filter(kind__in=iter([notify, "mail"]))), ["mail", "notify"])
+        self.assertEqual(tasks(Job.objects.filter(task__in=[])), [])
+
     def test_a_query_leaves_its_arguments_unchanged(self):
         """A project may apply the same condition to a model of its own."""
         condition, expression = Q(task="moved") & ~Q(state="running"), Upper("task")
@@ -145,6 +159,11 @@ class Queues(WithJobs):
         self.assertEqual(tasks(jobs.exclude(queue="emails")), ["undeclared", "video"])
         self.assertEqual(tasks(jobs.filter(pk__in=jobs.filter(queue="heavy"))), ["video"])
         self.assertEqual(jobs.aggregate(n=Count("id", filter=Q(queue="emails"))), {"n": 2})
+
+    def test_a_name_that_is_not_in_djangos_queues_is_taken_as_written(self):
+        app.sync.enqueue("dotted", {}, queue="a.b", conn=connection)
+        app.sync.enqueue("dashed", {}, queue="a-b", conn=connection)
+        self.assertEqual(tasks(Job.objects.filter(queue="a.b")), ["dotted"])
 
     def test_the_project_knows_the_queue_before_a_worker_has_started(self):
         app.sync.enqueue(notify, {}, conn=connection)

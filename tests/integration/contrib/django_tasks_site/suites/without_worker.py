@@ -124,6 +124,28 @@ class Enqueueing(TestCase):
     def test_a_queue_must_be_listed(self):
         self.assertRaises(InvalidTask, tasks.add.using, queue_name="other")
 
+    def test_the_model_finds_a_task_on_all_queues_and_an_argument_in_either_place(self):
+        mailed = tasks.add.using(queue_name="Mail.Out")
+        calls = [tasks.add.enqueue(1, 2), tasks.add.enqueue(a=1), mailed.enqueue(1, b={"c": "x"}), mailed.enqueue(2)]
+        jobs = Job.objects.filter(pk__in=[call.id for call in calls])
+        for condition, expected in (
+            ({"task": "store.tasks.add"}, 4),
+            ({"task__in": [tasks.add]}, 4),
+            ({"task": "store.tasks.add@Mail.Out"}, 2),
+            ({"kind": "store.tasks.add"}, 2),
+            ({"queue": "Mail.Out"}, 2),
+            ({"queue__in": ["mail-out", "default"]}, 4),
+            ({"task": tasks.add, "payload__kwargs__a": 1}, 3),
+            ({"payload__args__0": 1}, 3),
+            ({"payload__args__0__in": [1, 2]}, 4),
+            ({"payload__kwargs__a__gt": 1}, 1),
+            ({"payload__args__1__c__startswith": "x"}, 1),
+            ({"payload__kwargs__a__isnull": False}, 1),
+        ):
+            self.assertEqual(jobs.filter(**condition).count(), expected, condition)
+        self.assertEqual(jobs.exclude(task=tasks.add).count(), 0)
+        self.assertEqual(jobs.filter(pk__in=jobs.exclude(payload__kwargs__a=1)).count(), 1)
+
     def test_an_empty_list_allows_any_queue(self):
         known = tasks.add.using(backend="patient", queue_name="Mail.Out").enqueue(1)
         self.assertEqual(Job.objects.get(pk=known.id).kind, "patient:store.tasks.add@Mail.Out")
