@@ -455,6 +455,13 @@ class App(Declarations):
             return joined.backend()
         return await self._router.with_job(job) if self._backend is self._router else self._backend
 
+    def _may_be_elsewhere(self, conn: Any) -> bool:
+        """Returns whether a job that a call does not find on its `conn` may be in another of the app's databases."""
+        return conn is not None and self._backend is self._router and len(self.settings.databases) > 1
+
+    async def _check_conn(self, job: JobId, conn: Any) -> None:
+        await self._router.check_conn(job, conn.conn if isinstance(conn, CallersDatabase) else conn)
+
     async def _queue_with(self, *, job: JobId | None = None, batch: BatchId | None = None) -> JobControl:
         """Returns the queue of the database that has this job or batch."""
         backend = self._backend
@@ -714,7 +721,10 @@ class App(Declarations):
         """
         job = job_id_of(job_id)
         queue = await (await self._backend_with(job, conn)).asked()
-        return (await queue.cancel([job], children=children, reason=reason, force=force)).get(job)
+        state = (await queue.cancel([job], children=children, reason=reason, force=force)).get(job)
+        if state is None and self._may_be_elsewhere(conn) and not await queue.show(job):
+            await self._check_conn(job, conn)
+        return state
 
     async def signal(
         self, job: UUID | str | Enqueued | Dedupe, name: str, value: Any = True, *, conn: Any = None
@@ -954,6 +964,8 @@ class App(Declarations):
         backend = await self._backend_with(job_id, conn)
         rows = await (await backend.asked()).show(job_id)
         if not rows:
+            if self._may_be_elsewhere(conn):
+                await self._check_conn(job_id, conn)
             raise not_found(job_id)
         (row,) = rows
         waiting.polled(job_id, ended=row.state in ENDED)

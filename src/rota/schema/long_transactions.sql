@@ -146,16 +146,25 @@ END
 $$;
 
 -- Whether this transaction has added or changed a job, holds it back, or has sent it something. A wait for it would not end.
+-- The jobs that it runs after count too, and theirs.
 CREATE FUNCTION :"schema".awaits_own_commit(of_job uuid) RETURNS boolean
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 BEGIN
-    RETURN of_job = ANY (coalesce(nullif(current_setting('rota.held_jobs', true), ''), '{}')::uuid[])
-        OR EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = of_job AND :"schema".is_own_write(o.xmin))
-        OR EXISTS (SELECT FROM :"schema".ended_jobs AS e WHERE e.id = of_job AND :"schema".is_own_write(e.xmin))
-        OR EXISTS (SELECT FROM :"schema".pending_cancels AS p WHERE p.job_id = of_job AND :"schema".is_own_write(p.xmin))
-        OR EXISTS (SELECT FROM :"schema".pending_signals AS p WHERE p.job_id = of_job)
-        OR EXISTS (SELECT FROM :"schema".pending_messages AS p WHERE p.job_id = of_job)
-        OR EXISTS (SELECT FROM :"schema".pending_wakes AS p WHERE p.job_id = of_job);
+    RETURN EXISTS (
+        WITH RECURSIVE needed(id) AS (
+            SELECT of_job
+            UNION
+            SELECT d.awaited_id FROM needed AS n
+            JOIN :"schema".open_jobs AS o ON o.id = n.id
+            JOIN :"schema".dependencies AS d ON d.job_id = n.id AND d.type = 'after' AND d.state IS NULL)
+        SELECT FROM needed AS n
+        WHERE n.id = ANY (coalesce(nullif(current_setting('rota.held_jobs', true), ''), '{}')::uuid[])
+           OR (SELECT :"schema".is_own_write(o.xmin) FROM :"schema".open_jobs AS o WHERE o.id = n.id)
+           OR (SELECT :"schema".is_own_write(e.xmin) FROM :"schema".ended_jobs AS e WHERE e.id = n.id)
+           OR (SELECT bool_or(:"schema".is_own_write(p.xmin)) FROM :"schema".pending_cancels AS p WHERE p.job_id = n.id)
+           OR EXISTS (SELECT FROM :"schema".pending_signals AS p WHERE p.job_id = n.id)
+           OR EXISTS (SELECT FROM :"schema".pending_messages AS p WHERE p.job_id = n.id)
+           OR EXISTS (SELECT FROM :"schema".pending_wakes AS p WHERE p.job_id = n.id));
 END
 $$;
 GRANT EXECUTE ON FUNCTION :"schema".awaits_own_commit TO PUBLIC;

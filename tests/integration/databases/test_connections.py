@@ -92,6 +92,22 @@ async def test_every_call_refuses_a_connection_to_another_database(dsns, stored,
     assert stored() == {"eu": [], "us": []}
 
 
+async def test_a_call_about_a_job_refuses_a_connection_to_another_database(dsns, stored):
+    async with make_app(dsns) as app, asyncpg.create_pool(dsns["eu"], min_size=1) as pool, pool.acquire() as conn:
+        job = await app.enqueue("mail", tenant="globex")
+        with psycopg.connect(dsns["eu"]) as blocking:
+            for name, (first, *args) in WITHOUT_TENANT.items():
+                if first is JOB:
+                    with pytest.raises(EnqueueError, match=REFUSED):
+                        await getattr(app, name)(job, *args, conn=conn)
+                    with pytest.raises(EnqueueError, match=REFUSED):
+                        await asyncio.to_thread(getattr(app.sync, name), job, *args, conn=blocking)
+            assert await asyncio.to_thread(app.sync.cancel, JOB, conn=blocking) is None
+        with pytest.raises(rota.JobNotFound):
+            await app.signal(JOB, "paid", conn=conn)
+        assert (await app.status(job)).state == "queued"
+
+
 async def test_a_session_is_checked_once_and_other_calls_not_at_all(dsns, stored):
     queries = []
 

@@ -3,6 +3,7 @@
 import threading
 from contextlib import closing
 from datetime import UTC
+from uuid import uuid4
 
 import psycopg
 import pytest
@@ -108,6 +109,64 @@ def test_a_job_is_replaced_only_if_the_transaction_commits(caller, call, outside
     assert call("find", KEY).id == second.id != first.id
     caller.commit()
     assert queued(sql) == [second.id] and caller.execute(SETTINGS) == settings
+
+
+@pytest.mark.parametrize("caller", EACH_CALLER, indirect=True)
+def test_a_refused_call_leaves_the_transaction_as_it_was(caller, call, outside, sql):
+    new, holder = rota.App().new, outside("enqueue", "remind", dedupe=KEY, tenant="a")
+    caller.begin()
+    kept = [call("enqueue", "kept", dedupe=rota.open_key("free")).id]
+    for options in ({"dedupe": KEY, "tenant": "b"}, {"after": [uuid4()]}):
+        with pytest.raises(rota.EnqueueError, match="job 1 of this enqueue"):
+            call("enqueue", "remind", **options)
+        for name in ("enqueue_many", "enqueue_batch"):
+            with pytest.raises(rota.EnqueueError, match="job 2 of this enqueue"):
+                call(name, [new("undone"), new("remind", **options)])
+    sql.execute(
+        "INSERT INTO rota.declared_kinds (kind, roles, limits, time_zone) VALUES ('local', '{}', '{}', 'Asia/Tokyo') "
+        "ON CONFLICT DO NOTHING"
+    )
+    with pytest.raises(rota.EnqueueError, match="has no time zone"):
+        call("schedules.set", "morning", "local", cron="0 9 * * *")
+    kept.append(call("enqueue", "kept").id)
+    caller.commit()
+    assert set(queued(sql)) == {holder.id, *kept}
+
+
+def test_a_wait_needs_the_commit_if_a_job_that_runs_earlier_does(call, caller, outside):
+    first, other = outside("enqueue", "first"), outside("enqueue", "other")
+    second = outside("enqueue", "second", after=[first])
+    third, cancelled = (outside("enqueue", "third", after=[other, second]) for _ in range(2))
+    outside("cancel", cancelled)
+    caller.begin()
+    call("signal", first, "go")
+    for job, expected in ((first, True), (second, True), (third, True), (other, False), (cancelled, False)):
+        assert caller.execute(f"SELECT rota.awaits_own_commit('{job.id}')") == [(expected,)]
+
+
+def test_a_plain_enqueue_is_one_statement(call, caller):
+    statements = []
+
+    class Counting(psycopg.Cursor):
+        def execute(self, query, *args, **options):
+            statements.append(query)
+            return super().execute(query, *args, **options)
+
+    caller.begin()
+    caller.conn.cursor_factory = Counting
+    call("enqueue", "remind", tenant="a", delay_s=5, queue="mail")
+    call("enqueue_many", [rota.App().new("remind")] * 2)
+    assert len(statements) == 2
+
+
+@pytest.mark.parametrize("caller", [Django], indirect=True)
+def test_django_knows_of_an_error_that_has_aborted_its_transaction(caller):
+    app, callbacks = rota.App(settings=rota.Settings(schema="nowhere")), []
+    with caller.transaction.atomic():
+        caller.transaction.on_commit(lambda: callbacks.append(1))
+        with pytest.raises(rota.SchemaError):
+            app.sync.enqueue("remind", conn=caller.conn)
+    assert not callbacks
 
 
 @pytest.mark.parametrize("caller", EACH_CALLER, indirect=True)

@@ -40,7 +40,7 @@ _PRIVILEGES: Final = {
             webhook_emitted_events webhook_event_deliveries""",
         _WRITE: """recorded_calls schedules celery_values celery_schedules celery_chords celery_chord_parts
             celery_messages celery_subscriptions celery_bindings celery_old_brokers""",
-        _CALL: "job_exists can_await runs_after proof_exists",
+        _CALL: "job_exists can_await runs_after proof_exists awaits_own_commit",
     },
     Use.WORKER: {
         _WRITE: """open_jobs ended_jobs tries job_logs batches throttle_keys failure_handlers retention

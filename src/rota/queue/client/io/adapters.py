@@ -3,7 +3,7 @@
 A library is recognised by the class names of the connection, so none has to be imported up front, and only its public
 API is used. The adapters never end the caller's transaction, leave a setting changed or use the caller's cursors. That
 transaction alone decides whether the jobs are kept. After an error, it is in the same state as after any failed
-statement.
+statement, and Django's `atomic` block knows that it must roll back. `savepoints` protects it from a refusal.
 
 Database errors keep their library's types, so that the caller's `except` clauses still work. Two are translated, with
 the original as their cause: an invalid job (`EnqueueError`) and a missing schema (`SchemaError`).
@@ -31,6 +31,9 @@ TAKEN: Final = (
     "an asyncpg Connection, a psycopg Connection or AsyncConnection (or a cursor of one), a psycopg2 connection, "
     "an SQLAlchemy Connection, AsyncConnection, Session or AsyncSession, or Django's connection"
 )
+
+PSYCOPG_FAILED: Final = 3
+"""The value of `TransactionStatus.INERROR` in psycopg and psycopg2, which comes from libpq."""
 
 _INVALID_PARAMETER: Final = "22023"
 _MISSING: Final = frozenset({"3F000", "42883", "42P01"})
@@ -201,7 +204,13 @@ def _on_django(conn: Any, text: str, args: Sequence[Any], *, with_zones: bool = 
     with conn.cursor() as cursor:
         if with_zones:
             _keep_zones(cursor.cursor)
-        return _execute(cursor, text, args)
+        try:
+            return _execute(cursor, text, args)
+        except Exception:
+            # Otherwise the block would take its failed commit for a success, and run the on_commit callbacks.
+            if conn.in_atomic_block and conn.connection.info.transaction_status == PSYCOPG_FAILED:
+                conn.set_rollback(True)
+            raise
 
 
 def _keep_zones(cursor: Any) -> None:
@@ -222,7 +231,7 @@ def _execute(cursor: Any, text: str, args: Sequence[Any]) -> list[Any]:
 
 
 async def _on_sqlalchemy_async(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
-    result = await conn.exec_driver_sql(*_for_sqlalchemy(conn, text, args), _BUFFERED)
+    result = await conn.exec_driver_sql(*_for_sqlalchemy(conn, text, args), BUFFERED)
     rows: list[Any] = result.mappings().all()
     return rows
 
@@ -232,7 +241,7 @@ async def _on_sqlalchemy_session_async(session: Any, text: str, args: Sequence[A
 
 
 def _on_sqlalchemy(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:
-    result = conn.exec_driver_sql(*_for_sqlalchemy(conn, text, args), _BUFFERED)
+    result = conn.exec_driver_sql(*_for_sqlalchemy(conn, text, args), BUFFERED)
     rows: list[Any] = result.mappings().all()
     return rows
 
@@ -241,7 +250,7 @@ def _on_sqlalchemy_session(session: Any, text: str, args: Sequence[Any]) -> list
     return _on_sqlalchemy(session.connection(), text, args)
 
 
-_BUFFERED: Final = {"stream_results": False, "yield_per": None}
+BUFFERED: Final = {"stream_results": False, "yield_per": None}
 """Overrides the caller's streaming options: Rota's results are a few rows that must be read to the end."""
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Final, Protocol
 
 from rota.errors import DatabaseError, EnqueueError, RotaError
@@ -26,7 +27,7 @@ lazy from rota.interfaces.commands import QueuePosition
 lazy from rota.io import sync_bridge
 lazy from rota.io.postgres import migrate
 lazy from rota.io.postgres.error_classes import is_data_error, is_denied
-lazy from rota.queue.client.io import adapters, batches, bulk, recorded_calls, steps
+lazy from rota.queue.client.io import adapters, batches, bulk, recorded_calls, savepoints, steps
 lazy from rota.queue.client.io.single import statement_for
 lazy from rota.queue.client.io.streams import NextItems, StreamReaders
 lazy from rota.queue.io.schedules import schedule_rows, schedule_statement
@@ -35,8 +36,8 @@ lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.waits import WaitQueries
 lazy from rota.queue.monitor.waits import Waiting
 lazy from rota.queue.pause import Pause, PauseScope
-lazy from rota.queue.recorded_calls import RecordedCall, Reply, Request
-lazy from rota.queue.schedules import ScheduleRequest, ScheduleRow
+lazy from rota.queue.recorded_calls import Enqueue, RecordedCall, Reply, Request, Send
+lazy from rota.queue.schedules import RunSchedule, ScheduleRequest, ScheduleRow, SetSchedule
 lazy from rota.queue.steps import Step
 lazy from rota.queue.streams import StoredItem, StreamPage
 
@@ -330,36 +331,47 @@ class DatabaseBackend:
         if conn is None:
             return await self._enqueue_in_pool(await self._database(), job)
         name, args = enqueue_statement(job)
-        return _enqueued((await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))[0])
+        return _enqueued((await self._fetch_on(conn, name, args, refusable=savepoints.can_be_refused([job])))[0])
+
+    async def _fetch_on(self, conn: Any, name: str, args: Sequence[Any], *, refusable: bool) -> list[adapters.Row]:
+        fetch = partial(adapters.fetch_on, conn, self._sql(name), args, schema=self._schema())
+        return await savepoints.contain(conn, fetch, needed=refusable)
+
+    def _fetch_on_sync(self, conn: Any, name: str, args: Sequence[Any], *, refusable: bool) -> list[adapters.Row]:
+        fetch = partial(adapters.fetch_on_sync, conn, self._sql(name), args, schema=self._schema())
+        return savepoints.contain_sync(conn, fetch, needed=refusable)
 
     async def enqueue_many(self, jobs: Sequence[NewJob], *, conn: Any) -> list[Enqueued]:
         """Adds jobs atomically, with COPY where that is possible."""
         if conn is not None and _are_celery_tasks(jobs):
-            text = self._sql("enqueue_celery_many.sql")
-            return list(map(_enqueued, await adapters.fetch_on(conn, text, _celery_jobs(jobs), schema=self._schema())))
+            refusable = savepoints.can_be_refused(jobs)
+            added = await self._fetch_on(conn, "enqueue_celery_many.sql", _celery_jobs(jobs), refusable=refusable)
+            return list(map(_enqueued, added))
         if _are_celery_tasks(jobs):
             rows = await (await self._database()).fetch(self._sql("enqueue_celery_many.sql"), *_celery_jobs(jobs))
             return list(map(_enqueued, rows))
         if conn is None:
             async with (await self._database()).acquire() as own:
                 return await self.enqueue_many(jobs, conn=own)
-        return await bulk.copy_on(conn, jobs, schema=self._schema())
+        add = partial(bulk.copy_on, conn, jobs, schema=self._schema())
+        return await savepoints.contain(conn, add, needed=savepoints.can_be_refused(jobs))
 
     async def enqueue_batch(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """Adds jobs as one batch. Without `conn`, an empty batch is closed at once."""
         if conn is None:
             async with (await self._database()).transaction() as own:
-                added = await self.enqueue_batch(jobs, then=then, conn=own)
+                added = await batches.add_on(own, jobs, then=then, schema=self._schema())
             if not added.jobs:
                 await (await self.asked()).close_batches([added.id])
             return added
-        return await batches.add_on(conn, jobs, then=then, schema=self._schema())
+        add = partial(batches.add_on, conn, jobs, then=then, schema=self._schema())
+        return await savepoints.contain(conn, add, needed=savepoints.can_be_refused([*jobs, then]))
 
     def enqueue_sync(self, job: NewJob, *, conn: Any) -> Enqueued:
         """Adds one job, in the transaction of a synchronous connection or in a new one."""
         if conn is not None:
             name, args = enqueue_statement(job)
-            return _enqueued(adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema())[0])
+            return _enqueued(self._fetch_on_sync(conn, name, args, refusable=savepoints.can_be_refused([job]))[0])
         if not may_run_directly():
             return self.wait_for(lambda: self.enqueue(job, conn=None))
         name, args = statement_for(job)
@@ -432,26 +444,31 @@ class DatabaseBackend:
             return list(map(_enqueued, self.fetch_sync(self._sql("enqueue_celery_many.sql"), _celery_jobs(jobs))))
         if conn is None:
             return self.wait_for(lambda: self.enqueue_many(jobs, conn=None))
-        return bulk.add_on_sync(conn, jobs, schema=self._schema())
+        add = partial(bulk.add_on_sync, conn, jobs, schema=self._schema())
+        return savepoints.contain_sync(conn, add, needed=savepoints.can_be_refused(jobs))
 
     def enqueue_batch_sync(self, jobs: Sequence[NewJob], *, then: NewJob | None, conn: Any) -> EnqueuedBatch:
         """The synchronous version of `enqueue_batch`."""
         if conn is None:
             return self.wait_for(lambda: self.enqueue_batch(jobs, then=then, conn=None))
-        return batches.add_on_sync(conn, jobs, then=then, schema=self._schema())
+        add = partial(batches.add_on_sync, conn, jobs, then=then, schema=self._schema())
+        return savepoints.contain_sync(conn, add, needed=savepoints.can_be_refused([*jobs, then]))
 
     async def once(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
         """Makes and records a request between steps, in the caller's transaction or in a new one."""
         if conn is None:
             async with (await self._database()).transaction() as own:
-                return await self.once(request, call, conn=own)
-        return await recorded_calls.once_on(self, request, call, conn=conn, schema=self._schema())
+                with savepoints.covered(own):
+                    return await self.once(request, call, conn=own)
+        make = partial(recorded_calls.once_on, self, request, call, conn=conn, schema=self._schema())
+        return await savepoints.contain(conn, make, needed=_can_be_refused(request))
 
     def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
         """The synchronous version of `once`."""
         if conn is None:
             return self.wait_for(lambda: self.once(request, call, conn=None))
-        return recorded_calls.once_on_sync(self, request, call, conn=conn, schema=self._schema())
+        make = partial(recorded_calls.once_on_sync, self, request, call, conn=conn, schema=self._schema())
+        return savepoints.contain_sync(conn, make, needed=_can_be_refused(request))
 
     async def end_sleeps(self, job_id: JobId, name: str | None, *, conn: Any) -> bool:
         """Ends sleeps, in the caller's transaction or in a new one."""
@@ -508,7 +525,7 @@ class DatabaseBackend:
         if adapters.is_sync(conn):
             raise EnqueueError("This connection is synchronous. Use app.sync.schedules with it, without await.")
         name, args = schedule_statement(request)
-        return schedule_rows(await adapters.fetch_on(conn, self._sql(name), args, schema=self._schema()))
+        return schedule_rows(await self._fetch_on(conn, name, args, refusable=_can_be_refused(request)))
 
     def schedules_sync(self, request: ScheduleRequest, *, conn: Any) -> list[ScheduleRow]:
         """The synchronous version of `schedules`."""
@@ -517,7 +534,7 @@ class DatabaseBackend:
         if adapters.is_async(conn):
             raise EnqueueError("This connection is asynchronous. Use app.schedules with it, and await the call.")
         name, args = schedule_statement(request)
-        return schedule_rows(adapters.fetch_on_sync(conn, self._sql(name), args, schema=self._schema()))
+        return schedule_rows(self._fetch_on_sync(conn, name, args, refusable=_can_be_refused(request)))
 
     def _sql(self, name: str) -> str:
         return queue_sql(name, self._schema())
@@ -527,6 +544,13 @@ def check_no_running_loop(instead: str = "await app.result(…)") -> None:
     """Raises `RotaError` if waiting for a result in this thread would block an event loop."""
     if in_event_loop():
         raise RotaError(f"An event loop runs in this thread: use `{instead}`, which does not block it.")
+
+
+def _can_be_refused(request: Request | ScheduleRequest) -> bool:
+    if isinstance(request, Enqueue):
+        return savepoints.can_be_refused([*request.jobs, request.then])
+    # Only the database knows the state of a receiver, its own time zones, and the holder of a run's key.
+    return isinstance(request, Send | SetSchedule | RunSchedule)
 
 
 def _are_celery_tasks(jobs: Sequence[NewJob]) -> bool:

@@ -51,6 +51,7 @@ class CallersDatabase(Database):
         blocking: Whether the call is one of `app.sync`.
 
     Attributes:
+        conn: The object that owns the caller's transaction.
         checker: Checks before the first statement that the connection leads to its database.
 
     Raises:
@@ -65,7 +66,7 @@ class CallersDatabase(Database):
         if not blocking and adapters.is_sync(conn):
             raise EnqueueError("This connection is synchronous. Call the method of `app.sync` with it, without await.")
         super().__init__(Target("", schema=schema))
-        _, self._conn = unwrapped(conn)
+        _, self.conn = unwrapped(conn)
         self._blocking = blocking
         self.checker: NamedBackend | None = None
         self._is_in_block = False
@@ -74,12 +75,12 @@ class CallersDatabase(Database):
         """Runs one statement, and returns its rows with the types that Rota's own connections return."""
         checker, self.checker = self.checker, None
         if checker is not None:
-            await checker.check(self._conn)
+            await checker.check(self.conn)
         values = [_parameter(value) for value in args]
         if self._blocking:
-            rows = adapters.fetch_on_sync(self._conn, text, values, schema=self.target.schema, with_zones=True)
+            rows = adapters.fetch_on_sync(self.conn, text, values, schema=self.target.schema, with_zones=True)
         else:
-            rows = await adapters.fetch_on(self._conn, text, values, schema=self.target.schema)
+            rows = await adapters.fetch_on(self.conn, text, values, schema=self.target.schema)
         return [_Row({name: _column(name, value) for name, value in row.items()}) for row in rows]
 
     @asynccontextmanager
@@ -88,11 +89,11 @@ class CallersDatabase(Database):
         async with AsyncExitStack() as stack:
             if not self._is_in_block:
                 if self._blocking:
-                    stack.enter_context(atomic_sync(self._conn))
+                    stack.enter_context(atomic_sync(self.conn))
                 else:
-                    await stack.enter_async_context(atomic(self._conn))
+                    await stack.enter_async_context(atomic(self.conn))
                 await stack.enter_async_context(self._outermost_block())
-            yield self._conn
+            yield self.conn
 
     @asynccontextmanager
     async def _outermost_block(self) -> AsyncIterator[None]:

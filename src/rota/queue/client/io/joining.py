@@ -118,9 +118,10 @@ def cannot_join(connection: Any) -> EnqueueError:
 def endless_wait(what: str) -> RotaError:
     """Returns the error for a wait that only the caller's own commit could end."""
     return RotaError(
-        f"Cannot wait for {what}: the open transaction has added or changed it, or has sent it something, and no "
-        "worker sees that before the commit. Wait after the transaction, or make the earlier call inside "
-        "`with rota.outside_transaction():`. In a test, use a TransactionTestCase or rota.testing.in_memory(app)."
+        f"Cannot wait for {what}: the open transaction has added or changed it, or has sent it something, or has done "
+        "so to a job that it runs after. No worker sees that before the commit. Wait after the transaction, or make "
+        "the earlier call inside `with rota.outside_transaction():`. In a test, use a TransactionTestCase or "
+        "rota.testing.in_memory(app)."
     )
 
 

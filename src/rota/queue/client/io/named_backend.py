@@ -101,9 +101,9 @@ class NamedBackend(DatabaseBackend):
         if not self._is_own(theirs):
             name = self._target().name
             raise EnqueueError(
-                f"This call belongs to the database {name}, by its tenant or by name, but its conn leads to another "
-                f"database (dbname={theirs['name']}). Pass a connection to {name}. To keep a tenant's work in another "
-                "database, name that one with app.on(name) or task.using(database=name)."
+                f"This call belongs to the database {name}, by its job, its tenant or by name, but its conn leads "
+                f"to another database (dbname={theirs['name']}). Pass a connection to {name}. To keep a tenant's work "
+                "in another database, name that one with app.on(name) or task.using(database=name)."
             )
         if adapters.is_asyncpg(conn):
             if len(self._asyncpg_sessions) >= SESSIONS_MAX:

@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
 
-from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, RotaError, SettingsError
+from rota.errors import BatchNotFound, DatabaseAway, EnqueueError, JobNotFound, RotaError, SettingsError
 from rota.io.logs.log import get_logger
 from rota.io.postgres import served
 from rota.io.postgres.shortage import StartWait
@@ -24,6 +24,7 @@ from rota.settings import Settings
 from rota.settings.databases import NAME, check_name, not_selected, selected
 lazy from rota.interfaces.commands import QueuePosition
 lazy from rota.io import sync_bridge
+lazy from rota.queue.client.io import adapters
 lazy from rota.queue.client.io.named_backend import NamedBackend
 lazy from rota.queue.client.io.streams import NextItems
 lazy from rota.queue.io.store import Store
@@ -193,6 +194,41 @@ class Router:
 
         return await self._find(has_job)
 
+    async def check_conn(self, job_id: JobId, conn: Any) -> None:
+        """Raises `EnqueueError` if a job that `conn` has not found is in another database than the connection's.
+
+        With a synchronous connection, it blocks.
+        """
+        if adapters.is_sync(conn):
+            self._check_conn_sync(job_id, conn)
+        elif len(self._settings().databases) > 1 and (home := await self._home_of_job(job_id)):
+            await home.check(conn)
+
+    def _check_conn_sync(self, job_id: JobId, conn: Any) -> None:
+        if len(self._settings().databases) > 1 and (home := self.wait_for(lambda: self._home_of_job(job_id))):
+            home.check_sync(conn)
+
+    async def _home_of_job(self, job_id: JobId) -> NamedBackend | None:
+        backend = await self.with_job(job_id)
+        return cast("NamedBackend", backend) if await (await backend.asked()).show(job_id) else None
+
+    async def _to_job[T](self, job_id: JobId, conn: Any, call: Callable[[DatabaseBackend], Awaitable[T]]) -> T:
+        """Makes a call about a job in the database of `conn`, or without one in that of the job."""
+        if conn is None:
+            return await call(await self.with_job(job_id))
+        try:
+            return await call(self.unnamed.backend)
+        except JobNotFound:
+            await self.check_conn(job_id, conn)
+            raise
+
+    def _to_job_sync[T](self, job_id: JobId, conn: Any, call: Callable[[DatabaseBackend], T]) -> T:
+        try:
+            return call(self.unnamed.backend)
+        except JobNotFound:
+            self._check_conn_sync(job_id, conn)
+            raise
+
     async def with_batch(self, batch_id: BatchId) -> DatabaseBackend:
         """Returns the backend of the database that has this batch, or any backend if none has it."""
 
@@ -339,8 +375,7 @@ class Router:
             return await self._backend_for([], conn).once(request, call, conn=conn)
         if not isinstance(request, Send):
             return await self._batch_backend(request.jobs, request.then, conn).once(request, call, conn=conn)
-        backend = await self.with_job(request.job_id) if conn is None else self.unnamed.backend
-        return await backend.once(request, call, conn=conn)
+        return await self._to_job(request.job_id, conn, lambda backend: backend.once(request, call, conn=conn))
 
     def once_sync(self, request: Request, call: RecordedCall, *, conn: Any) -> Reply:
         """The synchronous version of `once`."""
@@ -350,40 +385,37 @@ class Router:
             return self._batch_backend(request.jobs, request.then, conn).once_sync(request, call, conn=conn)
         if conn is None:
             return self.wait_for(lambda: self.once(request, call, conn=None))
-        return self.unnamed.backend.once_sync(request, call, conn=conn)
+        return self._to_job_sync(request.job_id, conn, lambda backend: backend.once_sync(request, call, conn=conn))
 
     async def end_sleeps(self, job_id: JobId, name: str | None, *, conn: Any) -> bool:
         """Ends the sleeps of a job in any database, or in that of `conn`."""
-        backend = await self.with_job(job_id) if conn is None else self.unnamed.backend
-        return await backend.end_sleeps(job_id, name, conn=conn)
+        return await self._to_job(job_id, conn, lambda backend: backend.end_sleeps(job_id, name, conn=conn))
 
     def end_sleeps_sync(self, job_id: JobId, name: str | None, *, conn: Any) -> bool:
         """The synchronous version of `end_sleeps`."""
         if conn is None:
             return self.wait_for(lambda: self.end_sleeps(job_id, name, conn=None))
-        return self.unnamed.backend.end_sleeps_sync(job_id, name, conn=conn)
+        return self._to_job_sync(job_id, conn, lambda backend: backend.end_sleeps_sync(job_id, name, conn=conn))
 
     async def signal(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
         """Sends a signal to a job in any database, or in that of `conn`."""
-        backend = await self.with_job(job_id) if conn is None else self.unnamed.backend
-        return await backend.signal(job_id, name, value, conn=conn)
+        return await self._to_job(job_id, conn, lambda backend: backend.signal(job_id, name, value, conn=conn))
 
     def signal_sync(self, job_id: JobId, name: str, value: str, *, conn: Any) -> bool:
         """The synchronous version of `signal`."""
         if conn is None:
             return self.wait_for(lambda: self.signal(job_id, name, value, conn=None))
-        return self.unnamed.backend.signal_sync(job_id, name, value, conn=conn)
+        return self._to_job_sync(job_id, conn, lambda backend: backend.signal_sync(job_id, name, value, conn=conn))
 
     async def send(self, job_id: JobId, name: str, value: str, key: str | None, *, conn: Any) -> bool:
         """Sends a message to a job in any database, or in that of `conn`."""
-        backend = await self.with_job(job_id) if conn is None else self.unnamed.backend
-        return await backend.send(job_id, name, value, key, conn=conn)
+        return await self._to_job(job_id, conn, lambda backend: backend.send(job_id, name, value, key, conn=conn))
 
     def send_sync(self, job_id: JobId, name: str, value: str, key: str | None, *, conn: Any) -> bool:
         """The synchronous version of `send`."""
         if conn is None:
             return self.wait_for(lambda: self.send(job_id, name, value, key, conn=None))
-        return self.unnamed.backend.send_sync(job_id, name, value, key, conn=conn)
+        return self._to_job_sync(job_id, conn, lambda backend: backend.send_sync(job_id, name, value, key, conn=conn))
 
     async def schedules(self, request: ScheduleRequest, *, conn: Any) -> list[ScheduleRow]:
         """Reads or changes schedules in the database of `conn`, or else in that of their tenant."""

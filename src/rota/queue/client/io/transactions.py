@@ -12,12 +12,11 @@ from types import TracebackType
 from typing import Any, Final
 
 from rota.errors import EnqueueError
-from rota.queue.client.io.adapters import is_async, is_sync, known_name
+from rota.queue.client.io.adapters import PSYCOPG_FAILED, is_async, is_sync, known_name
 from rota.queue.client.io.early_commits import PSYCOPG_IN_TRANSACTION, PsycopgBlock, SqlAlchemyBlock
 
 _PSYCOPG_IDLE: Final = 0
 """The value of `TransactionStatus.IDLE` in psycopg and psycopg2, which comes from libpq."""
-_PSYCOPG_FAILED: Final = 3
 
 
 def atomic(conn: Any, *, block: bool = False) -> AbstractAsyncContextManager[bool]:
@@ -140,17 +139,22 @@ def _joined_block(library: str | None, conn: Any) -> Any:
     match library:
         case "sqlalchemy":
             return SqlAlchemyBlock(conn, owns=False)
-        case "psycopg" | "psycopg2" if not conn.autocommit and conn.info.transaction_status != _PSYCOPG_FAILED:
+        case "psycopg" | "psycopg2" if not conn.autocommit and conn.info.transaction_status != PSYCOPG_FAILED:
             return PsycopgBlock(conn)
         case _:
             return None
+
+
+def is_autocommit(conn: Any) -> bool:
+    """Returns whether a synchronous connection of SQLAlchemy has the isolation level AUTOCOMMIT."""
+    return getattr(conn.connection.dbapi_connection, "autocommit", None) is True
 
 
 def _refuse_autocommit(conn: Any) -> None:
     """Rejects AUTOCOMMIT connections, on which SQLAlchemy's `begin` silently does nothing."""
     if known_name(conn) == ("sqlalchemy", "Session"):
         conn = conn.connection()
-    if getattr(conn.connection.dbapi_connection, "autocommit", None) is True:
+    if is_autocommit(conn):
         raise EnqueueError(
             "This SQLAlchemy connection has isolation_level AUTOCOMMIT, so it cannot commit statements together. "
             "Use a connection without it for batches, very large enqueues, app.jobs and ctx.finish_with."
