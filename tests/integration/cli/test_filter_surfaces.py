@@ -78,6 +78,8 @@ async def test_the_commands_and_the_console_use_the_app_or_what_a_worker_has_sto
         '{"price": "9.90"}', '{"price": "99"}', '{"price": "9.9", "channel": "sms"}']::jsonb[]) AS payload""")
     assert "Cannot check the payload filter" in count("cancel")
     assert count("cancel", ROTA_APP="shop:app") == count("list", ROTA_APP="shop:app") == 1
+    mistaken = site.rota("jobs", "cancel", "--task", "bill", "--payload", "price=9,90", "--yes", ROTA_APP="shop:app")
+    assert mistaken.status and "price is a number" in mistaken.err
 
     async with serving(rota.App(dsn=site.dsn)) as console:
         client, search, bulk = await console.client(), {"payload": FILTER}, {"payload": FILTER, "action": "cancel"}
