@@ -159,6 +159,16 @@ class EveryCall(unittest.TestCase):
                 self.observer.execute(LOCK_DELIVERY, [given.delivery])
                 assert self.observer.execute(LOCK_ADMISSION).fetchone() == (True,)
 
+    def test_the_transaction_commits_after_a_caught_refusal(self):
+        given = prepare()
+        for enqueue in forms("enqueue"):
+            with transaction.atomic():
+                kept = enqueue("note")
+                for options in ({"dedupe": given.key, "tenant": "another"}, {"after": [uuid.uuid4()]}):
+                    with pytest.raises(rota.EnqueueError):
+                        enqueue("note", **options)
+            assert app.sync.status(kept).state == "queued"
+
     def test_a_write_can_stay_outside(self):
         for form in (0, 1):
             given = prepare()
