@@ -46,8 +46,8 @@ END
 $$;
 
 -- Raises an error if Python would refuse job `number` of an enqueue for a reason that job_ok and check_options lack.
-CREATE FUNCTION :"schema".check_job(number bigint, payload jsonb, priority integer, tenant text, dedupe_scope text,
-    run_after timestamptz, delay_s double precision, trace text) RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION :"schema".check_job(number bigint, payload jsonb, priority integer, tenant text, run_after timestamptz,
+    trace text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     metadata text := CASE WHEN strpos(trace, chr(10)) > 0 THEN substr(trace, strpos(trace, chr(10)) + 1) END;
     problem  text;
@@ -57,8 +57,6 @@ BEGIN
         WHEN priority < -2147483647 THEN 'has a priority below -2147483647'
         WHEN run_after NOT BETWEEN '0002-01-01 00:00+00' AND '9998-12-31 00:00+00'
             THEN 'has a run_after outside the years 2 to 9998'
-        WHEN run_after IS NOT NULL AND delay_s IS NOT NULL THEN 'has both run_after and delay_s: give one'
-        WHEN dedupe_scope = 'debounce' AND delay_s IS NULL THEN 'needs a delay_s: debounce waits so long for a duplicate'
         WHEN :"schema".exceeds_bytes(payload, 16777216, true)
             THEN 'has a payload over 16 MiB: store the bytes elsewhere and enqueue their address'
         ELSE 'has a payload that ' || :"schema".json_problem(payload) END;

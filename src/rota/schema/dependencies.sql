@@ -67,7 +67,7 @@ CREATE FUNCTION :"schema".enqueue_many_after(after_numbers integer[], after_ids 
 #variable_conflict use_column
 BEGIN
     PERFORM :"schema".check_after(after_numbers, after_ids, if_failed, cardinality(kinds));
-    PERFORM :"schema".check_job(j.ordinality, j.payload, j.priority, j.tenant, j.scope, j.run_after, j.delay_s, j.trace)
+    PERFORM :"schema".check_job(j.ordinality, j.payload, j.priority, j.tenant, j.run_after, j.trace)
     FROM unnest(payloads, priorities, tenants, dedupe_scopes, run_afters, delays_s, traces) WITH ORDINALITY
         AS j(payload, priority, tenant, scope, run_after, delay_s, trace);
     RETURN QUERY SELECT * FROM :"schema".add_jobs(ARRAY(

@@ -306,7 +306,7 @@ BEGIN
         cardinality(dedupe_scopes), cardinality(run_afters), cardinality(delays_s), cardinality(max_tries),
         cardinality(traces), cardinality(places), cardinality(execution_ids), cardinality(parent_ids),
         cardinality(batch_ids), cardinality(dedupe_windows_s), cardinality(timeouts_s));
-    PERFORM :"schema".check_job(j.ordinality, j.payload, j.priority, j.tenant, j.scope, j.run_after, j.delay_s, j.trace)
+    PERFORM :"schema".check_job(j.ordinality, j.payload, j.priority, j.tenant, j.run_after, j.trace)
     FROM unnest(payloads, priorities, tenants, dedupe_scopes, run_afters, delays_s, traces) WITH ORDINALITY
         AS j(payload, priority, tenant, scope, run_after, delay_s, trace);
     RETURN QUERY SELECT * FROM :"schema".add_jobs(ARRAY(
@@ -342,7 +342,7 @@ BEGIN
         INTO id, created;
         RETURN;
     END IF;
-    PERFORM :"schema".check_job(1, payload, priority, tenant, NULL, run_after, delay_s, trace);
+    PERFORM :"schema".check_job(1, payload, priority, tenant, run_after, trace);
     id := :"schema".add_plain_job(kind, payload, priority, tenant, max_tries, trace, parent_id, timeout_s, at, run_after,
                                   delay_s, place, execution_id, batch_id, dedupe_window_s);
     created := true;

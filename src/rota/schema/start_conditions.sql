@@ -79,7 +79,7 @@ BEGIN
     IF dedupe_key IS NOT NULL THEN
         dedupe_scope := coalesce(dedupe_scope, 'open');
     END IF;
-    PERFORM :"schema".check_job(1, payload, priority, tenant, dedupe_scope, run_after, delay_s, trace);
+    PERFORM :"schema".check_job(1, payload, priority, tenant, run_after, trace);
     IF after IS NULL AND if_failed <> 'cancel' THEN
         PERFORM :"schema".check_after(NULL, NULL, ARRAY[if_failed], 1);
     END IF;
