@@ -68,6 +68,8 @@ lazy from rota.worker.io.execution.task_handler import HANDLER
 
 KindOrHandler = str | Callable[..., Any]
 
+_DEFAULT_ZONE: Final[Any] = sentinel("DEFAULT_ZONE")
+"""Not None, which stays an error because it usually comes from an unset variable."""
 DECLARERS: Final[WeakValueDictionary[int, TaskDecorators]] = WeakValueDictionary()
 """The apps and blueprints of this process, by `id`, because a program's subclass need not be hashable."""
 
@@ -264,7 +266,7 @@ class TaskDecorators:
         self,
         line: str,
         *,
-        tz: str | None = None,
+        tz: str = _DEFAULT_ZONE,
         name: str | None = None,
         priority: int = 0,
         expires: Duration | None = None,
@@ -288,8 +290,8 @@ class TaskDecorators:
         for option, value in options.items():
             if option in ("timezone", "time_zone", "tzinfo"):
                 raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(value)!r}.")
-        schedule = cron_schedule(line, "UTC" if tz is None else tz)
-        line_without_zone = schedule.line if tz is None else None
+        schedule = cron_schedule(line, "UTC" if tz is _DEFAULT_ZONE else tz)
+        line_without_zone = schedule.line if tz is _DEFAULT_ZONE else None
         return self._pass(
             schedule, name, options, priority=priority, expires=expires, line_without_zone=line_without_zone
         )

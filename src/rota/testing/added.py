@@ -134,7 +134,7 @@ def _matching(
 def _has_payload(job: Added, payload: Any, signature: Signature) -> bool:
     """Returns whether a job is the call that this payload describes. The handler's type determines its JSON."""
     if payload is None:
-        return job.payload is None or is_same_call(job.payload, {}, signature)
+        return job.payload in (None, {})
     forms = [json.loads(encode(payload, as_input=as_input)) for as_input in (False, True)]
     return job.payload in forms or any(is_same_call(job.payload, _exact(payload, form), signature) for form in forms)
 

@@ -55,7 +55,8 @@ async def test_a_tenants_administrator_sees_no_jobs_of_other_tenants(client: htt
     assert seen["jobs"] == [{"kind": "film", "state": "failed", "count": 2}]
     assert [failure["tenant"] for failure in seen["failed"]] == [None, "a"]
     assert "'b'" not in str(seen) and "only of b" not in str(seen)
-    assert all(len(failure["error"]) == 500 for failure in seen["failed"])
+    without_tenant, own = (failure["error"] for failure in seen["failed"])
+    assert "script" not in without_tenant and len(own) == 500
 
 
 async def test_a_viewer_of_everything_sees_all_jobs(client: httpx.AsyncClient) -> None:

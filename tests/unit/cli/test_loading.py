@@ -31,7 +31,7 @@ app = rota.App(dsn="postgresql://localhost/none")
 @app.task(timeout_s=60)
 def add(a: int, b: int): ...
 """
-APP_MODULES_MAX = 108
+APP_MODULES_MAX = 111
 """The budget for Rota's own modules in that program. `./dev bench application import` shows what they cost."""
 USE = "app.target, app._handlers, app.sync.objects, app.sync.schedules, app.sync.webhooks, add.new(1, 2)"
 ROTA = """

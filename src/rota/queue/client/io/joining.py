@@ -14,8 +14,8 @@ from typing import Any, Final, cast
 
 from rota.errors import EnqueueError, RotaError
 from rota.io.postgres import framework
-from rota.io.without_loop import without_loop
 lazy from rota.io import sync_bridge
+lazy from rota.io.without_loop import without_loop
 
 type Work[T] = Callable[[], Coroutine[Any, Any, T]]
 
