@@ -303,8 +303,8 @@ def with_task(added: Enqueued, job: NewJob) -> Enqueued:
 
 
 def with_tasks(added: Sequence[Enqueued], jobs: Sequence[NewJob]) -> list[Enqueued]:
-    """Like `with_task`, for the results of several jobs."""
-    return list(map(with_task, added, jobs, strict=True))
+    """Like `with_task`, for the results of several jobs. A repeated batch of Celery's messages has no results."""
+    return list(map(with_task, added, jobs, strict=True)) if added else []
 
 
 def batch_with_tasks(batch: EnqueuedBatch, jobs: Sequence[NewJob]) -> EnqueuedBatch:
