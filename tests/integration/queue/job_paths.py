@@ -59,7 +59,7 @@ ENDINGS = {
     "pending success": Ending("apply_successes", "done"),
     "failure": Ending("finish.sql", "failed"),
     "expired lease": Ending("sweep.sql", "failed", ("last_error",)),
-    "cancel": Ending("cancel.sql", "cancelled", ("last_error",)),
+    "cancel": Ending("cancel_jobs", "cancelled", ("last_error",)),
     "cancel and release": Ending("release.sql", "cancelled", ("last_error", "tries")),
     "cancelled dependency": Ending("start_or_cancel_dependents", "cancelled", ("last_error", "run_after")),
     "cancelled duplicate": Ending("end_with_duplicates", "cancelled", ("last_error", "run_after", *FROM_DUPLICATE)),

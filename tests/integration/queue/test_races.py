@@ -33,7 +33,7 @@ OTHER = Holder("there:2:bb")
 
 GATE = f"(SELECT true FROM pg_advisory_xact_lock_shared({LOCK}))"
 FIRST = {
-    "cancel.sql": ("WHERE o.id = given.id FOR UPDATE", f"WHERE o.id = given.id AND {GATE} FOR UPDATE"),
+    "cancel.sql": (".cancel_jobs(", ".held_cancel_jobs("),
     **dict.fromkeys(
         ("claim.sql", "claim_turns.sql"), ("unnest($kinds::text[],", f"unnest((SELECT $kinds::text[] WHERE {GATE}),")
     ),
@@ -45,6 +45,13 @@ FIRST = {
 }
 """Where to insert the wait in these statements. The others read the clock before any row, so they wait there."""
 CLOCK = ("now()) AS now", f"(SELECT now() WHERE {GATE})) AS now")
+HELD_CANCEL = f"""
+DO $do$ BEGIN
+    EXECUTE replace(replace(pg_get_functiondef('rota.cancel_jobs'::regproc), '.cancel_jobs(', '.held_cancel_jobs('),
+                    'WHERE o.id = given.id FOR UPDATE', 'WHERE o.id = given.id AND {GATE} FOR UPDATE');
+END $do$
+"""
+"""Copies the function that cancel.sql calls. The wait must be inside, because the function takes its own snapshot."""
 
 
 class Held(Store):
@@ -128,6 +135,7 @@ async def race(target: Target) -> AsyncIterator[Race]:
     gate = await asyncpg.connect(target.dsn)
     try:
         await empty(database)
+        await gate.execute(HELD_CANCEL)
         yield Race(Store(database), Held(database), gate)
     finally:
         await gate.close()

@@ -7,7 +7,7 @@
 WITH under_way AS MATERIALIZED (
     -- These stay unlocked, because the caller's transaction may last long, and their tries must be logged.
     SELECT d.id, d.job_id FROM :"schema".webhook_event_deliveries AS d
-    WHERE d.id = ANY ($1::uuid[]) AND d.state = 'pending'
+    WHERE d.id = ANY ($1::uuid[]) AND :unindexed(d.state) = 'pending'
       AND (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = d.job_id) IS NOT NULL
 ), given AS MATERIALIZED (
     SELECT d.id, d.target_id, d.job_id, e.type, e.tenant,
