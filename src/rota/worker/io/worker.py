@@ -639,6 +639,7 @@ class Worker:
             asyncio.create_task(failures.report(partial(self._store.report_housekeeping, self.holder))),
             asyncio.create_task(self._log_writer.run()),
             asyncio.create_task(self._stops.run()),
+            asyncio.create_task(self._report_first_poll()),
         ]
         if self._target.listens:
             listener = Listener(
@@ -687,6 +688,11 @@ class Worker:
                 await self._built_in.stop()
             if self._journals is not None:
                 await self._journals.stop(self._database, self.holder)
+
+    async def _report_first_poll(self) -> None:
+        """The first poll makes the worker ready. It changes no health, because the registration has succeeded."""
+        await self.ready.wait()
+        self._on_readiness_change()
 
     def _wished_periods(self) -> list[Wish]:
         served = {name: kind for name, kind in self._slots.kinds.items() if kind.limit and name != WEBHOOK_KIND}
