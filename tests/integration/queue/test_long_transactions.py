@@ -101,6 +101,15 @@ def test_a_job_that_is_queued_again_before_the_commit_ends_as_cancelled(worker, 
     assert (status.state, status.error) == ("cancelled", "Not needed")
 
 
+@pytest.mark.parametrize("force", [False, True])
+def test_the_commit_skips_the_compensation_only_if_the_cancellation_is_forced(worker, caller, running, force):
+    worker.execute("UPDATE rota.open_jobs SET compensates = true WHERE id = %s", [running])
+    APP.cancel(running, force=force, conn=caller)
+    caller.commit()
+    asked = "SELECT cancel_asked_at IS NOT NULL, compensation_asked_at IS NOT NULL FROM rota.open_jobs WHERE id = %s"
+    assert worker.execute(asked, [running]).fetchone() == (force, not force)
+
+
 def test_a_move_or_a_retry_leaves_a_running_job_unlocked(worker, caller, running):
     assert without_loop(store(caller).move([running], priority=1)) == {running: rota.State.RUNNING}
     assert not APP.jobs.retry(ids=[running], conn=caller).changed

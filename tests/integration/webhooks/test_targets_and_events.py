@@ -107,6 +107,17 @@ async def test_a_tenant_sees_and_changes_only_its_own_targets(app):
     assert own.secret not in repr(own)
 
 
+async def test_the_job_of_a_replayed_delivery_belongs_to_the_tenant_of_its_event(app):
+    target = await app.webhooks.add(URL)
+    await app.webhooks.disable(target)
+    for type, tenant in (("order.paid", "acme"), ("order.sent", "other"), ("ping", None)):
+        await app.webhooks.emit(type, tenant=tenant)
+    await app.webhooks.enable(target)
+    assert await app.webhooks.replay_all(target) == 3
+    jobs = await sql(app, "SELECT payload ->> 'type', tenant FROM rota.open_jobs")
+    assert dict(jobs) == {"order.paid": "acme", "order.sent": "other", "ping": None}
+
+
 async def test_lists_are_paged_by_cursor(app):
     targets = [await app.webhooks.add(URL) for _ in range(3)]
     first = await app.webhooks.targets(limit=2)

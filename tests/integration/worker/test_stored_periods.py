@@ -58,6 +58,27 @@ async def test_a_shorter_period_applies_once_the_longer_one_has_no_process(datab
         assert applied[-1] == {("keep_days", "work"): days * DAY_S}
 
 
+async def test_a_worker_stores_each_period_of_a_live_worker_of_the_previous_release(database):
+    await database.fetch("""
+        INSERT INTO rota.servers (holder, host, pid, version, role, kinds, running, passes, draining, started_at,
+                                  seen_at, program, declared, settings)
+        VALUES ('old', 'web', 1, '0.7.0', 'all', '{}', '{}', '{}', false, now(), now(), 80,
+                '{"work": {"roles": [], "limits": {}}, "report": {"roles": [], "limits": {}}}',
+                '{"keep_days": 90, "keep_failed_days": 365, "webhook_keep_days": 60}')
+    """)
+    await database.fetch("INSERT INTO rota.retention VALUES ('report', $1, $2)", 100 * DAY_S, 400 * DAY_S)
+    applied = await StoredPeriods(database, list, is_worker=True).sync()
+    assert {key: keep_s / DAY_S for key, keep_s in applied.items()} == {
+        ("keep_days", ""): 90,
+        ("keep_days", "work"): 90,
+        ("keep_days", "report"): 100,
+        ("keep_failed_days", ""): 365,
+        ("keep_failed_days", "work"): 365,
+        ("keep_failed_days", "report"): 400,
+        ("webhook_keep_days", ""): 60,
+    }
+
+
 async def test_audit_entries_are_kept_for_the_stored_periods(database):
     async def record(keep_days):
         log = AuditLog(database, keep_days=keep_days)
