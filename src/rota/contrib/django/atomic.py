@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-from asgiref.sync import AsyncToSync, sync_to_async
+from asgiref.sync import AsyncToSync, SyncToAsync, sync_to_async
 from django.conf import settings
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
@@ -15,6 +15,7 @@ from rota.contrib.django import conf
 from rota.contrib.django.dsn import project_dsn
 from rota.contrib.django.isolation import DATABASES
 from rota.io.loop_local import in_event_loop
+from rota.worker.io.execution.current import CURRENT
 lazy from rota.queue.client.io.adapters import fetch_on_sync
 
 _IDENTITY: Final = "SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || current_database() AS identity"
@@ -50,6 +51,8 @@ class DjangoTransactions:
 
     def may_be_open(self) -> bool:
         """Saves a coroutine the switch to the ORM's thread while no thread has a transaction."""
+        if _shares_orm_thread() and not self.around_loop():
+            return False
         if not self._knows_all:
             return bool(settings.configured)
         known = (reference() for reference in self._threads.keyrefs())
@@ -98,6 +101,19 @@ class DjangoTransactions:
 
 
 TRANSACTIONS: Final = DjangoTransactions()
+
+
+def _shares_orm_thread() -> bool:
+    """Returns whether the caller is a job's coroutine, whose queries run in one thread with those of all others.
+
+    A transaction in that thread is another job's, and so is a query that blocks it.
+    """
+    return (
+        CURRENT.get() is not None
+        and in_event_loop()
+        and getattr(AsyncToSync.executors, "current", None) is None
+        and SyncToAsync.thread_sensitive_context.get(None) is None
+    )
 
 
 def _has_transaction(connection: Any) -> bool:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import psycopg
 import pytest
-from asgiref.sync import async_to_sync
+from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery, group
 from celery.exceptions import Ignore
 from django.apps import apps
@@ -39,6 +39,10 @@ def parent():
         note.enqueue()
     with transaction.atomic():
         note.enqueue()
+
+
+async def async_parent():
+    await note.aenqueue()
 
 
 @contextmanager
@@ -223,6 +227,20 @@ class Atomic(unittest.TestCase):
         own.task(parent).enqueue()
         with self.adds(1):
             asyncio.run(drain(own))
+
+    def test_an_async_job_does_not_join_another_transaction_in_the_shared_thread(self):
+        own, others = project.DjangoApp(), rolled_back()
+        own.task(async_parent).enqueue()
+
+        async def run():
+            await sync_to_async(others.__enter__)()
+            try:
+                await drain(own)
+            finally:
+                await sync_to_async(others.__exit__)(None, None, None)
+
+        with self.adds(1):
+            asyncio.run(run())
 
     def test_the_in_memory_queue_gets_the_job(self):
         with self.adds(0), in_memory(app) as queue, transaction.atomic():
