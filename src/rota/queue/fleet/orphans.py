@@ -14,10 +14,6 @@ ADD_THE_TASK: Final = (
     "If the workers of another queue have it, send it to that queue."
 )
 START_A_WORKER: Final = "Start a worker that declares it and serves its queue, or check the name in the enqueue call."
-START_OR_DELETE: Final = (
-    "Start a worker that declares it and serves its queue. "
-    f"If no program has it, run `{ROTA} schedules delete NAME --in-code`."
-)
 ABSENT_CHECKS: Final = 3
 """How many checks in a row must find that a task's workers are absent. They may only be restarting, or scaling up."""
 QUEUES_NAMED: Final = 5
@@ -27,7 +23,10 @@ QUEUES_NAMED: Final = 5
 def advice_for(orphan: OrphanKind) -> str:
     """Returns what would make the jobs run."""
     if orphan.is_pass:
-        return START_OR_DELETE
+        return (
+            "Start a worker that declares it and serves its queue. "
+            f"If no program has it, run `{ROTA} schedules delete NAME --in-code`."
+        )
     return ADD_THE_TASK if orphan.is_unknown else START_A_WORKER
 
 
