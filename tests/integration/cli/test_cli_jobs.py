@@ -173,12 +173,11 @@ def test_list_and_show_print_json(rota: Rota) -> None:
 
 
 def test_a_job_is_shown_even_if_python_cannot_parse_its_payload(rota: Rota, psql: Psql) -> None:
-    """PostgreSQL accepts such payloads from the SQL function."""
+    """A database can have such payloads from an earlier release."""
     digits, deep = '{"n": ' + "9" * 6000 + "}", "[" * 2000 + "]" * 2000
-    values = f"(1, '{digits}'::jsonb), (2, '{deep}'), (3, '3')"
-    ids = psql(
-        rota.dsn, f"SELECT job.id FROM (VALUES {values}) AS v(n, p), rota.enqueue('odd', p) AS job ORDER BY n"
-    ).split()
+    ids = [psql(rota.dsn, "SELECT id FROM rota.enqueue('odd')") for _ in range(3)]
+    for job_id, payload in zip(ids, (digits, deep, "3"), strict=True):
+        psql(rota.dsn, f"UPDATE rota.open_jobs SET payload = '{payload}' WHERE id = '{job_id}'")
     shown = rota.json("jobs", "show", *ids)
     assert [job["payload"] for job in shown] == [digits, deep, 3]
     assert len(rota.json("jobs", "list", "--task", "odd")["jobs"]) == 3
