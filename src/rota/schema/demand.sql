@@ -442,14 +442,20 @@ CREATE FUNCTION :"schema".role_names(role text) RETURNS text[]
     FROM regexp_split_to_table(btrim(role), '\s*,\s*') AS name
 $function$;
 
--- Converts the columns of a row of `servers`.
+-- Converts the columns of a row of `servers`. It names each field, so that workers can start after a column is added.
 CREATE FUNCTION :"schema".reported_capacity(role text, kinds jsonb, facts jsonb) RETURNS :"schema".role_capacities
-    LANGUAGE sql IMMUTABLE AS $function$
-    SELECT :"schema".role_names(role), kinds,
-           coalesce((facts ->> 'concurrency')::integer, 0),
-           ARRAY(SELECT kind FROM jsonb_object_keys(kinds) AS kind WHERE facts -> 'concurrency_kinds' ? kind),
-           coalesce((facts ->> 'cpus')::integer, 0),
-           ARRAY(SELECT kind FROM jsonb_object_keys(kinds) AS kind WHERE facts -> 'cpu_kinds' ? kind)
+    LANGUAGE plpgsql IMMUTABLE AS $function$
+DECLARE
+    c :"schema".role_capacities;
+BEGIN
+    c.roles := :"schema".role_names(role);
+    c.kinds := kinds;
+    c.concurrency := coalesce((facts ->> 'concurrency')::integer, 0);
+    c.concurrency_kinds := ARRAY(SELECT kind FROM jsonb_object_keys(kinds) AS kind WHERE facts -> 'concurrency_kinds' ? kind);
+    c.cpus := coalesce((facts ->> 'cpus')::integer, 0);
+    c.cpu_kinds := ARRAY(SELECT kind FROM jsonb_object_keys(kinds) AS kind WHERE facts -> 'cpu_kinds' ? kind);
+    RETURN c;
+END
 $function$;
 
 CREATE FUNCTION :"schema".keep_capacity() RETURNS trigger
@@ -459,7 +465,8 @@ BEGIN
     ON CONFLICT (roles) DO UPDATE
         SET kinds = EXCLUDED.kinds, concurrency = EXCLUDED.concurrency, concurrency_kinds = EXCLUDED.concurrency_kinds,
             cpus = EXCLUDED.cpus, cpu_kinds = EXCLUDED.cpu_kinds
-        WHERE c IS DISTINCT FROM EXCLUDED;
+        WHERE (c.kinds, c.concurrency, c.concurrency_kinds, c.cpus, c.cpu_kinds) IS DISTINCT FROM
+              (EXCLUDED.kinds, EXCLUDED.concurrency, EXCLUDED.concurrency_kinds, EXCLUDED.cpus, EXCLUDED.cpu_kinds);
     RETURN NULL;
 EXCEPTION WHEN program_limit_exceeded THEN
     -- The names of hundreds of queues do not fit into the primary key. Such a worker's capacity is known while it runs.

@@ -32,6 +32,7 @@ DROP FUNCTION IF EXISTS :"schema".program_for(text);
 DROP FUNCTION IF EXISTS :"schema".put_back();
 DROP FUNCTION IF EXISTS :"schema".set_aside();
 DROP FUNCTION IF EXISTS :"schema".set_child_conditions(:"schema".steps, jsonb, timestamptz);
+DROP FUNCTION IF EXISTS :"schema".share_job(uuid, text);
 DROP FUNCTION IF EXISTS :"schema".store_signal(uuid, text, text, timestamptz);
 DROP FUNCTION IF EXISTS :"schema".try_send(uuid, text, text, text, timestamptz);
 DROP FUNCTION IF EXISTS :"schema".try_signal(uuid, text, text, timestamptz);

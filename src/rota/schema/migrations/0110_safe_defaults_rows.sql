@@ -1,5 +1,5 @@
 -- Indexes and fills the columns of the previous migration.
--- routines: 940a7afe3d
+-- routines: efd4d9d985
 
 INSERT INTO :"schema".retention_periods (setting, kind, keep_s, origin, since, seen_at)
 SELECT p.setting, r.kind, p.keep_s, 'task', now(), now()
