@@ -144,7 +144,7 @@ async def test_a_want_carries_the_jobs_priority_tenant_and_id(migrated_dsn: str)
         @bench.app.job
         async def speak(ctx: rota.Context) -> None:
             await ctx.run("say", ["hello"])
-            await ctx.run("say", ["hello"], priority=99, tenant=None)
+            await ctx.run("say", ["hello"], priority=99, tenant=rota.NO_TENANT)
 
         async with bench.working():
             job = await bench.app.enqueue(speak, priority=7, tenant="acme")
