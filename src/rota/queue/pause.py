@@ -11,11 +11,14 @@ from enum import StrEnum
 from typing import Final
 
 from rota.errors import EnqueueError
+from rota.formats.vocabulary import label
 from rota.queue.payloads.codec import check_text
 
 FOR_S_MAX: Final = 315_576_000.0
 """The longest timed pause: ten years. For an indefinite pause, leave out the duration."""
 NOTE_CHARACTERS_MAX: Final = 500
+NAMED_MAX: Final = 5
+"""How many pauses one sentence names."""
 
 
 class PauseScope(StrEnum):
@@ -25,6 +28,21 @@ class PauseScope(StrEnum):
     TENANT = "tenant"
     ALL = "all"
     QUEUE = "queue"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class PauseTarget:
+    """The jobs of one task, queue or tenant, or all jobs. `name` is empty for all jobs."""
+
+    scope: PauseScope
+    name: str = ""
+
+    @property
+    def words(self) -> str:
+        """Names the jobs: `the queue video`, or `all jobs`."""
+        if self.scope is PauseScope.ALL:
+            return "all jobs"
+        return f"the {label(self.scope)} {self.name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +97,16 @@ def check(*, note: str | None, paused_by: str | None, for_s: float | None) -> No
     # Written this way, the comparison also rejects NaN.
     if for_s is not None and not 0 < for_s <= FOR_S_MAX:
         raise EnqueueError(f"Invalid for_s={for_s!r}: use more than 0 seconds and at most ten years.")
+
+
+def describe_pauses(targets: Iterable[PauseTarget]) -> str:
+    """Names one or more pauses: `the pause of the queue video`, `the pauses of all jobs and the tenant acme`."""
+    names = [target.words for target in sorted(set(targets))]
+    if len(names) == 1:
+        return f"the pause of {names[0]}"
+    if len(names) > NAMED_MAX:
+        names[NAMED_MAX:] = [f"{len(names) - NAMED_MAX:,} more"]
+    return f"the pauses of {', '.join(names[:-1])} and {names[-1]}"
 
 
 def paused_of(entries: Iterable[str]) -> Paused:
