@@ -2,11 +2,14 @@
 
 import contextlib
 import importlib.util
+import os
 import shutil
 
 from tests.postgres_servers import unavailable
 
 WAIT_MS = 60_000
+ZONE = "Australia/Darwin"
+"""Every browser is at UTC+09:30, so that a test notices a time that is shown or read in UTC."""
 PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
 """The headless shell opens a page in a fifth of the CPU time, because it draws no browser window."""
 CHROMIUM_FLAGS = (
@@ -31,7 +34,8 @@ async def chromium():
 
     async_api.expect.set_options(timeout=WAIT_MS)
     async with async_api.async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=path, args=CHROMIUM_FLAGS)
+        environ = {**os.environ, "TZ": ZONE}
+        browser = await playwright.chromium.launch(executable_path=path, args=CHROMIUM_FLAGS, env=environ)
         yield browser
         await browser.close()
 

@@ -17,7 +17,7 @@ from rota.console import Console
 from rota.console.accounts.io.sessions import Sessions
 from rota.console.accounts.io.store import Accounts
 from rota.io.net.server import HttpServer, ListenAddress
-from tests.integration.console.browser import WAIT_MS, accessibility_report, chromium
+from tests.integration.console.browser import WAIT_MS, ZONE, accessibility_report, chromium
 
 PREFIX = "/ops/rota"
 """All tests run under a prefix, so that a link which forgets it fails."""
@@ -64,13 +64,18 @@ class Site:
         return client
 
     async def page(self, path="/", role="admin", *, tenant=None, payloads=True, **options):
-        """Opens a page in Chromium. A role of None is anonymous, and `options` go to Playwright's `new_context`."""
+        """Opens a page in Chromium. A role of None is anonymous, and `options` go to Playwright's `new_context`.
+
+        The browser has already reported its time zone, `ZONE`. With `timezone_id`, it is on its first visit.
+        """
         if self._browser is None:
             self._browser = await self._stack.enter_async_context(chromium())
         context = await self._browser.new_context(**{"viewport": {"width": 1360, "height": 900}, **options})
         context.set_default_timeout(WAIT_MS)
+        cookies = [] if "timezone_id" in options else [("rota_zone", ZONE)]
         if role is not None:
-            name, value = await self._session(role, tenant, payloads)
+            cookies.append(await self._session(role, tenant, payloads))
+        for name, value in cookies:
             await context.add_cookies([{"name": name, "value": value, "domain": "127.0.0.1", "path": PREFIX}])
         page = await context.new_page()
         record_faults(page, self.faults)
