@@ -5,6 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
+from rota.console import stale_forms
 from rota.console.parameters import Params
 
 PRIVATE_WORDS: Final = frozenset({"password", "secret", "token", "payload", "data", "metadata", "body", "headers"})
@@ -17,6 +18,8 @@ def details_of(params: Params, *, private: Collection[str] = ()) -> dict[str, An
     """Returns the parameters that are set, as bounded JSON values. Private ones are replaced by `(hidden)`."""
     details: dict[str, Any] = {}
     for name, value in msgspec.structs.asdict(params).items():
+        if name == stale_forms.FIELD:
+            continue
         if value is None or value is msgspec.UNSET or (isinstance(value, list | tuple | str) and not value):
             continue
         if name in private or isinstance(value, msgspec.Raw) or PRIVATE_WORDS & set(name.split("_")):

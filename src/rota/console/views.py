@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from rota.console.notices import Tone
+
 LIVE_S: Final = 5.0
 """The usual interval at which an open page reloads its content."""
 READ_ONLY: Final = (
@@ -36,10 +38,12 @@ class Redirect:
     Attributes:
         to: A path within the console, without the mount prefix. None returns to the page that sent the form.
         message: A notice to show there once.
+        tone: Its colour. Use "warning" for a caveat, and "danger" if the action was refused.
     """
 
     to: str | None = None
     message: str | None = None
+    tone: Tone = "success"
 
 
 class MenuItem(NamedTuple):

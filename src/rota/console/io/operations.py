@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from rota.console import csrf
@@ -47,7 +48,7 @@ async def run_for_form(operation: Operation, call: Call) -> Page | Redirect:
     fields = await call.form()
     reply = operation.form_reply(*await _run(operation, call, lambda: from_text(operation.signature.params, fields)))
     if isinstance(reply, Redirect) and reply.to is None:
-        return Redirect(dict(fields).get("next"), reply.message)
+        return replace(reply, to=dict(fields).get("next"))
     return reply
 
 

@@ -5,12 +5,11 @@ import secrets
 from collections.abc import Callable, Sequence
 from http import HTTPStatus
 from typing import Any, Final
-from urllib.parse import quote, unquote
 
 import msgspec
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
-from rota.console import csrf
+from rota.console import csrf, notices
 from rota.console.io import surroundings
 from rota.console.io.call import Call, Visit
 from rota.console.io.templates import render
@@ -28,10 +27,6 @@ SECURITY_HEADERS: Final = {
     "Cross-Origin-Opener-Policy": "same-origin",
     "Cache-Control": "no-store",
 }
-NOTICE_COOKIE: Final = "rota_notice"
-"""Carries the message of a redirect to the next page."""
-NOTICE_CHARS_MAX: Final = 300
-"""A cookie holds 4,096 bytes, and an encoded character takes up to 12."""
 
 _TOKEN: Final = re.compile(r"[\w-]{43}", re.ASCII)
 
@@ -52,7 +47,8 @@ def redirect_response(visit: Visit, redirect: Redirect) -> Response:
     location = visit.prefix + visit.base + local_path(redirect.to)
     response = json_response({"location": location}) if wants_json(visit) else RedirectResponse(location, 303)
     if redirect.message:
-        visit.set_cookie(response, NOTICE_COOKIE, quote(redirect.message[:NOTICE_CHARS_MAX], safe=""), max_age_s=30)
+        value = notices.to_cookie(notices.Notice(redirect.message, redirect.tone))
+        visit.set_cookie(response, notices.COOKIE, value, max_age_s=30)
     return response
 
 
@@ -71,7 +67,7 @@ def page_response(
     token = cookies.get(csrf.COOKIE, "")
     if not _TOKEN.fullmatch(token):
         token = secrets.token_urlsafe(32)
-    notice = "" if visit.is_live_update else unquote(cookies.get(NOTICE_COOKIE, ""))
+    notice = None if visit.is_live_update else notices.from_cookie(cookies.get(notices.COOKIE, ""))
     is_get = visit.request.method in ("GET", "HEAD")
     values = {
         "user": visit.user if isinstance(visit, Call) else None,
@@ -94,7 +90,7 @@ def page_response(
     if token != cookies.get(csrf.COOKIE):
         visit.set_cookie(response, csrf.COOKIE, token)
     if notice:
-        visit.set_cookie(response, NOTICE_COOKIE, "", max_age_s=0)
+        visit.set_cookie(response, notices.COOKIE, "", max_age_s=0)
     return response
 
 
