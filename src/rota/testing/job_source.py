@@ -88,6 +88,7 @@ class MemoryJobSource:
             and (wanted.caller_tenant is None or job.tenant in (None, wanted.caller_tenant))
             and (wanted.ids is None or job.id in wanted.ids)
             and (not wanted.queues or not self._store.fleet.queues_of(job).isdisjoint(wanted.queues))
+            and (wanted.error is None or wanted.error.lower() in (job.last_error or "").lower())
             and _is_in_time(job, wanted)
             and (not wanted.has_fields or _has_fields(job, tests))
         ]

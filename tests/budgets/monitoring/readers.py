@@ -19,6 +19,7 @@ SEARCHES = (
     "kind=rare", "kind=task1&state=failed", "tenant=tiny", "tenant=tenant1&state=queued", "state=running",
     "state=cancelled", "state=scheduled", "queue=mail", "until=5d", "since=10m", "ended_until=5d", "ended_since=10m",
     "payload=n=0", "metadata=user=0", "worker=gone", "fingerprint={fingerprint}", "batch={queued}", "parent={queued}",
+    "error=nothing",
 )  # fmt: skip
 PAGES = (
     *(path for path in GET_PATHS if "{" not in path and not path.startswith("/api")),

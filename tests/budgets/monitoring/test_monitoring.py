@@ -28,6 +28,7 @@ CONSTANT, LINEAR, QUADRATIC = 2, 15, 100
 NEGLIGIBLE = {"buffers": 200, "rows": 2000}
 BOUNDS = {
     "rota.queue.monitor.io.statistics.QUEUED_LIVE_MAX": 500,
+    "rota.queue.monitor.io.error_groups.MESSAGE_JOBS_MAX": 20,
     "rota.queue.monitor.io.search.EXAMINED_MAX": 100,
     "rota.queue.monitor.io.search.NEWEST_MIN": 100,
     "rota.queue.monitor.io.search.NEWEST_PER_CANDIDATE": 1,

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import Annotated
 
 import msgspec
+from rich.text import Text
 
 from rota.app import App
 from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option
@@ -14,8 +15,9 @@ from rota.cli.queue.history import print_traceback
 from rota.cli.queue.pause import with_app
 from rota.errors import JobNotFound
 from rota.formats.hints import ROTA
+from rota.formats.text import visible
 from rota.io import terminal
-from rota.queue.monitor.error_groups import ErrorDetails, ErrorFilter, ErrorGroup, ErrorOrder
+from rota.queue.monitor.error_groups import ErrorDetails, ErrorFilter, ErrorGroup, ErrorOrder, GroupMessages
 from rota.queue.monitor.io.error_groups import ErrorGroups
 from rota.queue.monitor.overview import EVERYTHING
 
@@ -42,9 +44,11 @@ def errors(  # noqa: PLR0917 - the options of a command
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
-    """List failures grouped by cause, or show one group with a traceback.
+    """List failures grouped by cause, or show one group with its messages and a traceback.
 
     To retry the failed jobs of a group, run: rota jobs retry --error-group GROUP
+
+    To retry only some of them, add --error with a part of their message, or --message with all of it.
     """
     shown = parse_error_group(fingerprint)
     wanted = ErrorFilter(kind=kind, tenant=tenant, within_s=since, failed_only=failed)
@@ -89,6 +93,8 @@ async def _show_group(groups: ErrorGroups, fingerprint: str, *, tenant: str | No
     _print_details(details)
     if details.group.failed_jobs:
         _print_retry_hint(fingerprint, tenant)
+        if len(details.messages.counts) > 1:
+            terminal.out.print("To retry only some of them, add --error TEXT or --message MESSAGE.", soft_wrap=True)
 
 
 def _print_retry_hint(group: str, tenant: str | None) -> None:
@@ -110,7 +116,7 @@ def _print_groups(groups: list[ErrorGroup]) -> None:
         tries = f"{group.failed_tries:,}"
         failed = f"{group.failed_jobs:,}"
         rows.append((group.fingerprint, group.kind, tries, failed, _ago(group.last_seen_at), group.error))
-    columns = ("group", "task", "tries", "failed", "last seen", "error")
+    columns = ("group", "task", "tries", "failed", "last seen", "latest error")
     terminal.print_table(columns, rows, right=("tries", "failed"), whole=("group",))
 
 
@@ -121,13 +127,14 @@ def _print_details(details: ErrorDetails) -> None:
             ("group", group.fingerprint),
             ("task", group.kind),
             ("class", group.error_class),
-            ("error", group.error),
+            ("latest error", group.error),
             ("failed tries", f"{group.failed_tries:,}"),
             ("failed jobs", f"{group.failed_jobs:,}"),
             ("first seen", _ago(group.first_seen_at)),
             ("last seen", _ago(group.last_seen_at)),
         ]
     )
+    _print_messages(details.messages)
     if details.traceback is not None:
         terminal.out.print()
         print_traceback(details.traceback)
@@ -140,3 +147,18 @@ def _print_details(details: ErrorDetails) -> None:
         ],
         whole=("job",),
     )
+
+
+def _print_messages(messages: GroupMessages) -> None:
+    if not messages.counts:
+        return
+    terminal.out.print()
+    terminal.out.print("  jobs  failed  message", style="bold")
+    for one in messages.counts:
+        # A table would cut the message, which the user may copy to --message.
+        line = Text(f"{one.jobs:>6,}  {one.failed_jobs:>6,}  {visible(one.message)}")
+        terminal.out.print(line, soft_wrap=True)
+    if messages.others:
+        terminal.out.print(f"Other messages: {messages.others:,}.", style="dim")
+    if not messages.complete:
+        terminal.out.print("Only the messages of the newest jobs were counted.", style="dim")

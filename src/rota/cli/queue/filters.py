@@ -29,15 +29,26 @@ _tenant = partial(filter_option, "--tenant", help="Only jobs of this tenant.", m
 _worker = partial(
     filter_option, "--worker", help="Only jobs that this worker is running, or was the last to run.", metavar="NAME"
 )
+_error = partial(
+    filter_option, "--error", help="Only jobs whose last error contains this text, in any letter case.", metavar="TEXT"
+)
 
 ListedKinds = Annotated[list[str] | None, _kinds()]
 ListedQueues = Annotated[list[str] | None, _queues()]
 ListedTenant = Annotated[str | None, _tenant()]
 ListedWorker = Annotated[str | None, _worker()]
+ListedError = Annotated[str | None, _error()]
 Kinds = Annotated[list[str] | None, _kinds(changes=True)]
 Queues = Annotated[list[str] | None, _queues(changes=True)]
 Tenant = Annotated[str | None, _tenant(changes=True)]
 Worker = Annotated[str | None, _worker(changes=True)]
+Error = Annotated[str | None, _error(changes=True)]
+Message = Annotated[
+    str | None,
+    filter_option(
+        "--message", help="Only jobs with exactly this message, as rota errors lists it.", metavar="TEXT", changes=True
+    ),
+]
 States = Annotated[
     list[str] | None,
     Option(
@@ -81,6 +92,8 @@ class Selection:
     fingerprint: str | None = None
     metadata: tuple[PayloadMatch, ...] = ()
     signatures: Mapping[str, Signature] | None = None
+    error: str | None = None
+    message: str | None = None
 
     async def with_all_kinds(self, database: Database) -> Selection:
         """Returns it so that the name of a Django task selects its jobs on all backends and queues."""
@@ -94,6 +107,8 @@ class Selection:
         return replace(
             search_filter(self.jobs, now=now),
             fingerprint=self.fingerprint,
+            error=self.error,
+            message=self.message,
             metadata=self.metadata,
             payload=self.payload,
             substates=self.substates,
@@ -114,6 +129,7 @@ def parse_filter(
     metadata: Sequence[str] | None,
     worker: str | None,
     queues: Sequence[str] | None,
+    error: str | None = None,
 ) -> Selection:
     """Validates the options, and returns them as a filter."""
     wanted, substates = split_states(parse_states(states or ()))
@@ -132,6 +148,7 @@ def parse_filter(
         payload=tuple(PayloadMatch.parse(text) for text in payload or ()),
         substates=substates,
         worker=worker,
+        error=error or None,
         signatures=_own_signatures() if payload or (names and "django.conf" in sys.modules) else None,
     )
 

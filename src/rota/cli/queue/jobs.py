@@ -53,12 +53,13 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
     payload: filters.Payload = None,
     metadata: filters.Metadata = None,
     worker: filters.ListedWorker = None,
+    error: filters.ListedError = None,
     scan: Annotated[
         int,
         Option(
             "--scan",
             min=1,
-            help="With --payload, --metadata, --worker or --queue: stop after this many jobs.",
+            help="With --payload, --metadata, --worker, --queue or --error: stop after this many jobs.",
             metavar="N",
         ),
     ] = 50_000,
@@ -82,6 +83,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
         payload=payload,
         metadata=metadata,
         worker=worker,
+        error=error,
     )
     # The job is not looked up, so paging continues even if it has been deleted.
     below = None if cursor is None else job_ids.id_range(cursor)[0]
@@ -95,6 +97,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
             substates=wanted.substates,
             worker=worker,
             queues=wanted.queues,
+            error=wanted.error,
             signatures=wanted.signatures,
             limit=limit,
             below=below,
@@ -112,7 +115,7 @@ def list_jobs(  # noqa: PLR0917 - the options of a command
                 "jobs": [_as_json(row, waits.get(row.id, ()), substates.get(row.id), whole=False) for row in rows],
                 "next": _id_text(page.next),
             }
-            is_bounded_by_scan = any((payload, metadata, worker, queue))
+            is_bounded_by_scan = any((payload, metadata, worker, queue, error))
             if is_bounded_by_scan:
                 report.update(examined=page.examined, partial=page.partial)
             terminal.print_json(report)
@@ -222,6 +225,8 @@ def retry(  # noqa: PLR0917 - the options of a command
     payload: filters.Payload = None,
     metadata: filters.Metadata = None,
     worker: filters.Worker = None,
+    error: filters.Error = None,
+    message: filters.Message = None,
     since: Annotated[
         str | None,
         Option("--since", help="Only jobs that ended within 90s, 15m, 2h, 3d.", metavar="AGE"),
@@ -256,7 +261,7 @@ def retry(  # noqa: PLR0917 - the options of a command
     fingerprint = filters.parse_error_group(error_group)
     if fingerprint is not None and not state:
         failed = True
-    has_filter = any((failed, state, kind, queue, tenant, payload, metadata, worker, since is not None))
+    has_filter = any((failed, state, kind, queue, tenant, payload, metadata, worker, error, message, since is not None))
     if has_filter == bool(ids):
         raise SettingsError("Give either job ids or --failed, which a filter such as --task can narrow down.")
     if has_filter and failed == bool(state):
@@ -273,9 +278,10 @@ def retry(  # noqa: PLR0917 - the options of a command
             payload=payload,
             metadata=metadata,
             worker=worker,
+            error=error,
         )
         recent = dataclasses.replace(wanted.jobs, newer_s=filters.parse_age(since, "--since"))
-        wanted = dataclasses.replace(wanted, jobs=recent, fingerprint=fingerprint)
+        wanted = dataclasses.replace(wanted, jobs=recent, fingerprint=fingerprint, message=message)
         settings = read_settings(dsn=dsn, schema=schema)
         command = retries.RetryFailed if failed else retries.RetryMatching
         matching = command(Action.RETRY, wanted, settings, as_json, choice=choice, with_dependents=dependents)

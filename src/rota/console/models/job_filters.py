@@ -48,6 +48,15 @@ Moment = Annotated[
     str, Meta(max_length=100, description="An age such as `2h`, or a time such as `2026-01-31T14:00:00Z`.")
 ]
 PayloadCondition = Annotated[str, Meta(max_length=1000, description="A condition such as `order.id=42`.")]
+ErrorText = Annotated[
+    str, Meta(min_length=1, max_length=1000, description="A text that the last error contains, in any letter case.")
+]
+ErrorMessage = Annotated[
+    str,
+    Meta(
+        min_length=1, max_length=1000, description="One of the `messages` of an error group.", extra={"verbatim": True}
+    ),
+]
 
 HIDDEN: Final = "(hidden)"
 _LABELS: Final = {
@@ -63,7 +72,9 @@ _LABELS: Final = {
     "ended_until": "Ended until",
     "payload": "Payload",
     "metadata": "Metadata",
-    "fingerprint": "Error",
+    "fingerprint": "Error group",
+    "error": "Error text",
+    "message": "Error message",
     "batch": "Batch",
     "parent": "Parent",
 }
@@ -87,6 +98,8 @@ class JobFilterParams(Params, frozen=True, kw_only=True):
     parent: UUID | None = None
     worker: ExactName | None = None
     metadata: Annotated[tuple[PayloadCondition, ...], Meta(max_length=10)] = ()
+    error: ErrorText | None = None
+    message: ErrorMessage | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +142,8 @@ def search_filter(params: JobFilterParams, user: User, *, now: datetime, hidden:
         hidden=hidden.chosen if payload else (),
         metadata=metadata,
         fingerprint=fingerprint,
+        error=params.error,
+        message=params.message,
         batch_id=params.batch,
         parent_id=params.parent,
     )
@@ -168,6 +183,8 @@ def params_of(wanted: SearchFilter, *, payloads: bool) -> JobFilterParams:
         payload=tuple(str(match) if payloads else HIDDEN for match in wanted.payload),
         metadata=tuple(str(match) if payloads else HIDDEN for match in wanted.metadata),
         fingerprint=wanted.fingerprint,
+        error=wanted.error,
+        message=wanted.message,
         batch=wanted.batch_id,
         parent=wanted.parent_id,
     )

@@ -79,6 +79,23 @@
 :shown_error(job, tenant, error) =
     CASE WHEN {error} IS NULL OR :shows_errors({job}, {tenant}) THEN {error} ELSE 'Hidden, because the job has no tenant' END
 
+-- An error as a message of its group: one line, because a form would change the line breaks, and short enough for a URL.
+:error_message(error) =
+    translate(left({error}, 500), E'\r\n', '  ')
+
+-- The rows of job_errors for the newest jobs of an error group, of these tenants (null: all). With = for the tenant, the
+-- planner may walk job_errors_group through the jobs of all other tenants.
+:newest_of_group(fingerprint, tenants, limit) =
+    (SELECT e.job_id, e.epoch, e.tries, e.latest FROM :"schema".job_errors AS e
+     WHERE {tenants} IS NULL AND e.fingerprint = {fingerprint} ORDER BY e.job_id DESC LIMIT {limit})
+    UNION ALL
+    SELECT own.* FROM unnest({tenants}) AS given(tenant) CROSS JOIN LATERAL (
+        SELECT e.job_id, e.epoch, e.tries, e.latest FROM :"schema".job_errors AS e
+        WHERE e.fingerprint = {fingerprint} AND e.tenant BETWEEN given.tenant AND given.tenant
+        ORDER BY e.tenant DESC, e.job_id DESC LIMIT {limit}
+    ) AS own
+    ORDER BY job_id DESC LIMIT {limit}
+
 -- A time that Python can represent and SQL can subtract, even if it was set to 'infinity' by hand. It must not be null.
 :clamped(time) =
     least(greatest({time}, '0001-01-02 00:00+00'), '9999-12-30 00:00+00')

@@ -44,6 +44,7 @@ class JobConditions(TypedDict, total=False):
         payload: The same for a task's arguments, by name. One that the caller has left out has its default.
         ids: Job IDs, also as strings, or the values that `enqueue` returned. An empty list matches no job.
         queue: The name of a queue, or several.
+        error: A text that the job's last error contains, in any letter case.
         older_s: Enqueued at least this long ago, by the database's clock: seconds or a `timedelta`.
         newer_s: Enqueued at most this long ago.
         since_s: Ended at most this long ago.
@@ -56,6 +57,7 @@ class JobConditions(TypedDict, total=False):
     payload: Mapping[str, object]
     ids: Iterable[UUID | str | Enqueued]
     queue: str | Iterable[str]
+    error: str
     older_s: Duration
     newer_s: Duration
     since_s: Duration
@@ -129,6 +131,7 @@ def check_conditions(
         metadata=_matches(conditions, "metadata"),
         payload=payload,
         signatures=signatures or None,
+        error=_error(conditions["error"]) if "error" in conditions else None,
         ids=frozenset(map(job_id_of, _values(conditions, "ids"))) if "ids" in conditions else None,
     )
     ages = {name: _age(name, value) for name, value in conditions.items() if name in _AGES}
@@ -191,6 +194,12 @@ def _queue(name: object) -> str:
         return str(checked_option("queue", name))
     except EnqueueError as error:
         raise SettingsError(str(error)) from None
+
+
+def _error(text: object) -> str:
+    if not isinstance(text, str) or not text.strip():
+        raise SettingsError(f"Invalid error={text!r}: use a part of the error's text, such as '503'.")
+    return text
 
 
 def _age(name: str, given: object) -> float:

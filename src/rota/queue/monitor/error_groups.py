@@ -1,5 +1,7 @@
 """Error groups: the failed tries of one kind that have the same cause, and the filter that selects groups."""
 
+from collections import Counter
+from collections.abc import Iterable
 from datetime import datetime
 from enum import StrEnum
 from typing import Final
@@ -12,6 +14,10 @@ from rota.queue.monitor.overview import Viewer
 
 GROUP_JOBS_MAX: Final = 20
 """The number of jobs shown with a group. A job search by fingerprint finds the others."""
+MESSAGE_JOBS_MAX: Final = 500
+"""The number of a group's newest jobs whose messages are counted, which takes a few milliseconds."""
+MESSAGES_MAX: Final = 20
+"""The number of messages shown with a group. If each has an ID in it, there are as many as jobs."""
 
 
 class ErrorOrder(StrEnum):
@@ -69,13 +75,46 @@ class AffectedJob(Struct, frozen=True):
     failed_at: datetime | None
 
 
+class MessageCount(Struct, frozen=True):
+    """A message, and the jobs of a group that have it as their last error. `failed_jobs` have failed for good."""
+
+    message: str
+    jobs: int
+    failed_jobs: int
+
+
+class GroupMessages(Struct, frozen=True):
+    """The different messages of an error group.
+
+    `counts` has the most frequent ones, and `others` is the number of further ones. Unless `complete`, they come from
+    the group's newest jobs only.
+    """
+
+    counts: list[MessageCount]
+    others: int
+    complete: bool
+
+
 class ErrorDetails(Struct, frozen=True):
-    """An error group with its newest jobs, and the traceback of one of them, `traceback_job_id`."""
+    """An error group with its newest jobs, its messages, and the traceback of the job `traceback_job_id`."""
 
     group: ErrorGroup
     jobs: list[AffectedJob]
     traceback: str | None
     traceback_job_id: UUID | None
+    messages: GroupMessages
+
+
+def count_messages(jobs: Iterable[tuple[str, State]], *, complete: bool) -> GroupMessages:
+    """Counts the last errors of a group's jobs, each given with the job's state."""
+    counts, failed = Counter[str](), Counter[str]()
+    for message, state in jobs:
+        # The last error of such a job is the reason for its end, and not the message of a try.
+        if message.strip() and state not in (State.CANCELLED, State.EXPIRED):
+            counts[message] += 1
+            failed[message] += state is State.FAILED
+    listed = [MessageCount(message, count, failed[message]) for message, count in counts.most_common(MESSAGES_MAX)]
+    return GroupMessages(listed, others=len(counts) - len(listed), complete=complete)
 
 
 def counted_tenants(viewer: Viewer, tenant: str | None) -> list[str] | None:

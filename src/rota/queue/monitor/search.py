@@ -163,6 +163,8 @@ class SearchFilter:
         caller_tenant: Unless `tenant` is given, this tenant or none.
         signatures: The parameters of the tasks that this process has, by kind.
         hidden: The names of the payload's fields that the user must not test.
+        error: The last error contains this text, in any letter case.
+        message: The last error is this message, as an error group lists it.
 
     Raises:
         SettingsError: There are too many payload or metadata fields.
@@ -190,6 +192,8 @@ class SearchFilter:
     caller_tenant: str | None = None
     signatures: Mapping[str, Signature] | None = None
     hidden: tuple[str, ...] = ()
+    error: str | None = None
+    message: str | None = None
 
     def __post_init__(self) -> None:
         for what, matches in (("payload", self.payload), ("metadata", self.metadata)):
@@ -198,6 +202,8 @@ class SearchFilter:
         check_text("tenant", self.tenant)
         check_text("fingerprint", self.fingerprint)
         check_text("worker", self.worker)
+        check_text("error", self.error)
+        check_text("message", self.message)
         for queue in self.queues:
             check_text("queue", queue)
         for kind in self.kinds:
@@ -237,7 +243,7 @@ class SearchFilter:
     def indexed(self) -> bool:
         """Whether the indexes alone decide which jobs match."""
         by_time = any((self.since, self.until, self.ended_since, self.ended_until, self.as_of))
-        by_content = any((self.payload, self.metadata, self.queues))
+        by_content = any((self.payload, self.metadata, self.queues, self.tests_error))
         by_name = self.fingerprint is not None or self.worker is not None or self.ids is not None
         return not (by_time or by_content or by_name)
 
@@ -245,6 +251,11 @@ class SearchFilter:
     def has_fields(self) -> bool:
         """Whether it has a condition on the payload or the metadata."""
         return bool(self.payload or self.metadata)
+
+    @property
+    def tests_error(self) -> bool:
+        """Whether it has a condition on the text of the last error."""
+        return self.error is not None or self.message is not None
 
     @property
     def metadata_objects(self) -> list[str]:

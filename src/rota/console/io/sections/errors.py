@@ -69,8 +69,9 @@ async def list_error_groups(call: Call, params: ErrorQuery) -> ErrorGroupList:
 
 @section.operation("GET", "/errors/{fingerprint}", role=Role.VIEWER)
 async def get_error_group(call: Call, params: ErrorGroupRef) -> ErrorDetails:
-    """Get an error group with its newest jobs.
+    """Get an error group with its different messages and its newest jobs.
 
+    To list or retry the jobs of one message, pass `fingerprint` and `message` to `/jobs` or `/bulk-actions`.
     The traceback is null for a user who may not see payloads. A tenant's user gets it only from that tenant's jobs.
     """
     try:

@@ -7,11 +7,14 @@ from rota.queue.io.statements import queue_statements
 from rota.queue.job import State
 from rota.queue.monitor.error_groups import (
     GROUP_JOBS_MAX,
+    MESSAGE_JOBS_MAX,
     AffectedJob,
     ErrorDetails,
     ErrorFilter,
     ErrorGroup,
     ErrorOrder,
+    GroupMessages,
+    count_messages,
     counted_tenants,
 )
 from rota.queue.monitor.overview import Viewer
@@ -66,7 +69,15 @@ class ErrorGroups:
             )
             for row in rows
         ]
+        messages = await self._messages(fingerprint, tenants)
         for row in rows:
             if row["traceback"]:
-                return ErrorDetails(groups[0], jobs, traceback=row["traceback"], traceback_job_id=row["id"])
-        return ErrorDetails(groups[0], jobs, traceback=None, traceback_job_id=None)
+                return ErrorDetails(groups[0], jobs, row["traceback"], traceback_job_id=row["id"], messages=messages)
+        return ErrorDetails(groups[0], jobs, traceback=None, traceback_job_id=None, messages=messages)
+
+    async def _messages(self, fingerprint: str, tenants: list[str] | None) -> GroupMessages:
+        rows = await self._sql.fetch(
+            "error_group_messages.sql", fingerprint, tenants, MESSAGE_JOBS_MAX + 1, self._viewer.tenant
+        )
+        jobs = [(row["message"], State(row["state"])) for row in rows[:MESSAGE_JOBS_MAX] if row["message"]]
+        return count_messages(jobs, complete=len(rows) <= MESSAGE_JOBS_MAX)

@@ -1,4 +1,4 @@
-"""The search behind `rota jobs list`, whose pages are complete unless it searches by a field, worker or queue."""
+"""The search behind `rota jobs list`, whose pages are complete if indexes serve all of its conditions."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -25,16 +25,17 @@ async def list_page(
     substates: tuple[Substate, ...] = (),
     worker: str | None = None,
     queues: tuple[str, ...] = (),
+    error: str | None = None,
     signatures: Mapping[str, Signature] | None = None,
     limit: int,
     below: JobId | None,
     examined_max: int,
 ) -> SearchPage:
-    """Returns a page of matching jobs. A search by a field, worker or queue stops after `examined_max` jobs."""
+    """Returns a page of jobs. A search by a field, worker, queue or error stops after `examined_max` jobs."""
     (session,) = await monitor_statements(store.database).fetch("may_search.sql")
     wanted = search_filter(job_filter, now=session["now"])
     search = JobSearch(store.database, EVERYTHING)
-    needs_bound = bool(payload or metadata or queues) or worker is not None
+    needs_bound = bool(payload or metadata or queues or error) or worker is not None
     if needs_bound or substates:
         wanted = replace(
             wanted,
@@ -43,6 +44,7 @@ async def list_page(
             substates=substates,
             worker=worker,
             queues=queues,
+            error=error,
             signatures=signatures,
         )
         bound = examined_max if needs_bound else UNBOUNDED

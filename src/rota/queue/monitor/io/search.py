@@ -310,6 +310,9 @@ class JobSearch:
             substates=wanted.substates or None,
             worker=wanted.worker,
             queues=wanted.queues or None,
+            error=wanted.error,
+            message=wanted.message,
+            reader=self._viewer.tenant,
             **fields.parameters,
         )
 

@@ -162,5 +162,5 @@ def list_page(
     }
     if isinstance(found, Problem):
         return Page("jobs/list.html", {**values, "found": None, "problem": found}, status=found.status)
-    live_s = SLOW_LIVE_S if params.payload or params.metadata or found.partial else LIVE_S
+    live_s = SLOW_LIVE_S if params.payload or params.metadata or params.error or found.partial else LIVE_S
     return Page("jobs/list.html", {**values, "found": found, "problem": None}, live_s=live_s)

@@ -5,18 +5,7 @@
 -- Rows, newest first: id, tenant, state, failed_tries, error, failed_at, traceback.
 -- Locks: none.
 -- Index: job_errors_group, or job_errors_tenant for each tenant; then the primary keys of the jobs and of tries.
-WITH newest AS MATERIALIZED (
-    (SELECT e.job_id, e.epoch, e.tries FROM :"schema".job_errors AS e
-     WHERE $2::text[] IS NULL AND e.fingerprint = $1 ORDER BY e.job_id DESC LIMIT $3)
-    UNION ALL
-    SELECT own.* FROM unnest($2) AS given(tenant) CROSS JOIN LATERAL (
-        -- With = for the tenant, the planner may walk job_errors_group through the jobs of all other tenants.
-        SELECT e.job_id, e.epoch, e.tries FROM :"schema".job_errors AS e
-        WHERE e.fingerprint = $1 AND e.tenant BETWEEN given.tenant AND given.tenant
-        ORDER BY e.tenant DESC, e.job_id DESC LIMIT $3
-    ) AS own
-    ORDER BY job_id DESC LIMIT $3
-)
+WITH newest AS MATERIALIZED (:newest_of_group($1, $2::text[], $3))
 SELECT j.id, j.tenant, j.state, newest.tries AS failed_tries, left(coalesce(t.error, j.last_error, ''), 500) AS error,
        coalesce(t.ended_at, j.finished_at) AS failed_at,
        CASE WHEN count(shown.traceback) OVER (ORDER BY j.id DESC) = 1 THEN shown.traceback END AS traceback
