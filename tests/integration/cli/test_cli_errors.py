@@ -1,6 +1,7 @@
 """`rota errors`, tracebacks in `rota jobs show`, and the failed jobs that release 0.1.0 stored."""
 
 import json
+from functools import partial
 
 import psycopg
 import pytest
@@ -17,11 +18,11 @@ BOUNCED = Failure("smtplib.SMTPException", "bounced", "Traceback:\n  File [red]m
 GROUP = fingerprint("mail", BOUNCED)
 
 
-async def fail_twice(store, failure=BOUNCED):
+async def fail_twice(store, failure=BOUNCED, error="It bounced"):
     job = await store.enqueue(NewJob("mail", tenant="acme"))
     for outcome in (Outcome.RETRY, Outcome.FAILED):
         (claimed,) = await store.claim([ClaimRequest("mail", 1, 60, 2)], holder=Holder("web:1:aa"))
-        await store.finish([Finish(claimed.lease, outcome, error="It bounced", failure=failure)])
+        await store.finish([Finish(claimed.lease, outcome, error=error, failure=failure)])
     return str(job.id)
 
 
@@ -49,6 +50,20 @@ def test_the_printed_command_retries_only_that_group(rota):
     assert rota("jobs", "retry", "--failed", "--error-group", "", "--yes").status == 2
     assert rota(*command, "--yes").status == 0
     assert [job["id"] for job in rota.json("jobs", "list", "--task", "mail", "--state", "queued")["jobs"]] == [job_id]
+
+
+def test_jobs_are_selected_by_their_error(rota):
+    short, long = [at(rota.dsn, partial(fail_twice, error=error)) for error in ("Exit 1", "Exit 137")]
+    shown = rota("errors", GROUP).out
+    assert "     1       1  Exit 1\n" in shown and "     1       1  Exit 137\n" in shown
+    assert [job["id"] for job in rota.json("jobs", "list", "--error", "exit 13")["jobs"]] == [long]
+    assert rota("jobs", "retry", "--error-group", GROUP, "--message", "Exit 1", "--yes").status == 0
+    assert [job["id"] for job in rota.json("jobs", "list", "--state", "queued")["jobs"]] == [short]
+    for command in (["retry", "--state", "failed"], ["delete"], ["cancel"], ["move", "--to-queue", "slow"]):
+        assert rota.json("jobs", *command, "--error", "137", "--dry-run")["matched"] == (
+            command[0] in ("retry", "delete")
+        )
+        assert rota("jobs", *command, "--error", "", "--yes").status == 2
 
 
 def test_a_bad_or_unknown_fingerprint_is_explained(rota):

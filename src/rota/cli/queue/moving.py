@@ -41,6 +41,7 @@ def move(  # noqa: PLR0917 - the options of a command
     newer: filters.Newer = None,
     payload: filters.Payload = None,
     metadata: filters.Metadata = None,
+    error: filters.Error = None,
     everything: Everything = False,
     yes: filters.Yes = False,
     dry_run: filters.DryRun = False,
@@ -66,6 +67,7 @@ def move(  # noqa: PLR0917 - the options of a command
         payload=payload,
         metadata=metadata,
         worker=None,
+        error=error,
     )
     check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if not ids:

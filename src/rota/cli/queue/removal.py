@@ -43,6 +43,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
     payload: filters.Payload = None,
     metadata: filters.Metadata = None,
     worker: filters.Worker = None,
+    error: filters.Error = None,
     everything: Everything = False,
     yes: filters.Yes = False,
     dry_run: filters.DryRun = False,
@@ -68,6 +69,7 @@ def cancel(  # noqa: PLR0917 - the options of a command
         payload=payload,
         metadata=metadata,
         worker=worker,
+        error=error,
     )
     check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if ids:
@@ -97,6 +99,7 @@ def delete(  # noqa: PLR0917 - the options of a command
     payload: filters.Payload = None,
     metadata: filters.Metadata = None,
     worker: filters.Worker = None,
+    error: filters.Error = None,
     everything: Everything = False,
     yes: filters.Yes = False,
     dry_run: filters.DryRun = False,
@@ -119,6 +122,7 @@ def delete(  # noqa: PLR0917 - the options of a command
         payload=payload,
         metadata=metadata,
         worker=worker,
+        error=error,
     )
     check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
     if ids:
