@@ -91,7 +91,7 @@ async def test_expired_lease_is_stored_as_a_lost_try(queue: Queue) -> None:
     first, second = await queue.tries(job_id)
     assert (first.ended, second.ended) == (TryEnd.LOST, TryEnd.LOST)
     assert (second.ended_at, second.stopped_at) == (queue.at(-10), None), "it ended when its lease did"
-    assert (first.error or "").startswith("The lease ran out: here:1:aa wrote nothing until ")
+    assert (first.error or "").startswith("The lease ran out: here:1:aa wrote nothing in time")
     assert second.error == (await queue.row(job_id)).last_error == "The lease ran out on the last try"
 
 

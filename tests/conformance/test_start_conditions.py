@@ -154,11 +154,10 @@ async def test_a_rate_counts_from_the_starts_however_long_ago_the_jobs_were_admi
 async def test_an_expired_job_closes_its_batch_frees_its_key_and_can_be_retried(queue):
     batch, (late,) = await queue.add_batch(NewJob("nobody", conditions=structs.replace(ORDERED, expires_s=60)))
     dependent, behind = await queue.add(after=(late,)), await queue.add(conditions=ORDERED)
-    deadline = (await queue.row(late)).expires_at
     queue.advance(60)
     await start_only(queue, behind)
     assert await queue.states([late, dependent]) == [State.EXPIRED, State.CANCELLED]
-    assert (await queue.row(late)).last_error == f"It did not start by {deadline:%Y-%m-%d %H:%M:%S} UTC"
+    assert (await queue.row(late)).last_error == "It did not start by its deadline"
     status = await queue.batch(batch)
     assert (status.expired, status.ended_at) == (1, queue.now)
     await queue.retry(late)

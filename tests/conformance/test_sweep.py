@@ -14,7 +14,6 @@ async def test_expired_lease_requeues_the_job_and_counts_the_try(queue: Queue) -
     job_id = await queue.add()
     due = (await queue.row(job_id)).run_after
     lease = await queue.claim_one(job_id)
-    end = queue.at(LEASE_S)
     queue.advance(LEASE_S)
     assert await queue.sweep() == []
     queue.advance(0.001)
@@ -22,7 +21,7 @@ async def test_expired_lease_requeues_the_job_and_counts_the_try(queue: Queue) -
     row = await queue.row(job_id)
     assert (row.state, row.tries, row.run_after, row.lease_epoch) == (State.QUEUED, 1, due, 1)
     assert (row.lease_until, row.leased_by, row.finished_at) == (None, HOLDER, None)
-    assert row.last_error == f"The lease ran out: {HOLDER} wrote nothing until {end:%Y-%m-%d %H:%M:%S} UTC"
+    assert row.last_error == f"The lease ran out: {HOLDER} wrote nothing in time"
     assert await queue.sweep() == []
     assert await queue.finish_one(lease) is None
     assert (await queue.claim_one(job_id, holder=OTHER)).epoch == 2

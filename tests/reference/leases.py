@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from itertools import chain
 from math import inf
 from typing import Final
@@ -250,10 +250,7 @@ class ReferenceLeases(MemoryLeases):
         elif row.tries >= max_tries and ((is_strict and max_tries == 1) or not had_neighbours or keeps_crashing):
             state, error = State.FAILED, LAST_TRY
         else:
-            error = (
-                f"The lease ran out: {row.leased_by} wrote nothing until "
-                f"{row.lease_until.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
-            )
+            error = f"The lease ran out: {row.leased_by} wrote nothing in time"
         failure = None if state is State.CANCELLED else cause
         self._history.record_try(
             row, ended=TryEnd.LOST, error=error, ended_at=min(row.lease_until, at), failure=failure

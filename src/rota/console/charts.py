@@ -13,7 +13,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from rota.console import viewer_time
+from rota.formats import viewer_time
 from rota.formats.units import DAY_S, HOUR_S, MINUTE_S
 
 Y_INTERVALS_MAX: Final = 4
@@ -58,22 +58,27 @@ class Timeline:
         """Names the period of a column."""
         start, end = self.at(column), self.at(column + 1)
         clock = "%H:%M:%S" if self.step_s % MINUTE_S else "%H:%M"
-        return f"{start:%b} {start.day}, {start:{clock}} to {end:{clock}} {viewer_time.label(end)}"
+        since = f"{start:%b} {start.day}, {start:{clock}}"
+        if start.utcoffset() != end.utcoffset():
+            since += f" {viewer_time.label(start)}"
+        return f"{since} to {end:{clock}} {viewer_time.label(end)}"
 
     def ticks(self) -> list[tuple[float, str]]:
         """Returns the position in percent and the label of a few round times."""
         first_s, length_s = self.start.timestamp(), self.step_s * self.columns
         every_s = next(step for step in _round_durations() if step >= MINUTE_S and step * X_TICKS_MAX >= length_s)
         # The times are round on the viewer's clock, whose offset may change within the chart.
-        wall_s = self.at(0).replace(tzinfo=UTC).timestamp()
+        offsets = {self.at(column).utcoffset() or timedelta() for column in (0, self.columns)}
         ticks = []
-        for multiple in range(math.ceil(wall_s / every_s), math.ceil((wall_s + length_s + HOUR_S) / every_s)):
-            wall = datetime.fromtimestamp(multiple * every_s, UTC).replace(tzinfo=None, fold=self.at(0).fold)
-            at = viewer_time.as_utc(wall)
-            if 0 <= at.timestamp() - first_s < length_s and viewer_time.local(at).replace(tzinfo=None) == wall:
-                label = f"{wall:%b} {wall.day}" if every_s >= DAY_S else f"{wall:%H:%M}"
-                ticks.append((100 * (at.timestamp() - first_s) / length_s, label))
-        return ticks
+        for offset in offsets:
+            offset_s = offset.total_seconds()
+            first = math.ceil((first_s + offset_s) / every_s)
+            for multiple in range(first, math.ceil((first_s + offset_s + length_s) / every_s)):
+                at = viewer_time.local(datetime.fromtimestamp(multiple * every_s - offset_s, UTC))
+                if at.utcoffset() == offset:
+                    label = f"{at:%b} {at.day}" if every_s >= DAY_S else f"{at:%H:%M}"
+                    ticks.append((100 * (at.timestamp() - first_s) / length_s, label))
+        return sorted(ticks)
 
 
 def count_chart(title: str, timeline: Timeline, series: Sequence[Series], *, empty: str) -> Markup:

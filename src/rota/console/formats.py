@@ -8,7 +8,7 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from rota.console import viewer_time
+from rota.formats import viewer_time
 from rota.formats.durations import duration
 
 JSON_CHARS_MAX: Final = 50_000
@@ -31,10 +31,7 @@ def seconds(value: float | None) -> str:
 
 def time(at: datetime | None) -> str:
     """Formats a time in full, in the viewer's time zone: `2026-01-31 14:00:00 UTC+01:00`."""
-    if at is None:
-        return "–"
-    local = viewer_time.local(at)
-    return f"{local:%Y-%m-%d %H:%M:%S} {viewer_time.label(local)}"
+    return "–" if at is None else viewer_time.full(at)
 
 
 def clock(at: datetime) -> str:

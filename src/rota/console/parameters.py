@@ -14,9 +14,9 @@ from urllib.parse import parse_qsl
 import msgspec
 from msgspec import Meta, Raw, Struct, inspect
 
-from rota.console import csrf, viewer_time
+from rota.console import csrf
 from rota.console.problems import Problem, invalid
-from rota.formats import exact_json
+from rota.formats import exact_json, viewer_time
 from rota.formats.units import parse_boolean, parse_duration
 
 FIELDS_MAX: Final = 2000

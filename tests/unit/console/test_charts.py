@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rota.console import viewer_time
 from rota.console.charts import Series, Timeline, count_chart, duration_chart
+from rota.formats import viewer_time
 
 START = datetime(2031, 3, 4, 9, 7, tzinfo=UTC)
 
@@ -107,3 +107,17 @@ def test_a_charts_labels_are_round_on_the_viewers_clock_also_when_it_changes():
         hours = {label: round(x * 24 / 100) for x, label in day.ticks()}
         assert (hours["18:00"], hours["00:00"], hours["06:00"]) == (5, 11, 16)
         assert day.period(23) == "Mar 29, 13:00 to 14:00 UTC+02:00"
+
+
+def test_the_hour_that_a_clock_change_repeats_has_all_its_ticks():
+    with viewer_time.using("Europe/Berlin"):
+        hour = Timeline(datetime(2026, 10, 25, 0, 30, tzinfo=UTC), 60, 60)
+        assert hour.ticks() == [(0, "02:30"), (25, "02:45"), (50, "02:00"), (75, "02:15")]
+        assert hour.period(29) == "Oct 25, 02:59 UTC+02:00 to 02:00 UTC+01:00"
+
+
+def test_days_begin_at_the_viewers_midnight_in_a_half_hour_zone():
+    with viewer_time.using("Asia/Kolkata"):
+        week = Timeline(datetime(2026, 7, 1, tzinfo=UTC), 21_600, 28)
+        assert week.ticks()[0] == (100 * 18.5 / 168, "Jul 2")
+        assert week.period(3) == "Jul 1, 23:30 to 05:30 UTC+05:30"

@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta, timezone
 import pytest
 from msgspec import Raw
 
-from rota.console import viewer_time
 from rota.console.formats import JSON_CHARS_MAX, clock, number, path_with_query, pretty_json, relative, seconds, time
+from rota.formats import viewer_time
 
 
 def test_a_query_repeats_lists_and_leaves_out_empty_values():

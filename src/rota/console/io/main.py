@@ -12,7 +12,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from rota.app import App
-from rota.console import openapi, viewer_time
+from rota.console import openapi
 from rota.console.combined.io import forwarding
 from rota.console.combined.io.jobs import section as combined_jobs
 from rota.console.combined.io.overview import section as combined_overview
@@ -27,6 +27,7 @@ from rota.console.io.section import Reply, Section
 from rota.console.io.templates import static_response
 from rota.console.problems import Problem, problem_of, timed_out
 from rota.console.views import Page, Redirect
+from rota.formats import viewer_time
 from rota.io.logs.log import get_logger
 from rota.io.loop_local import LoopLocal
 from rota.io.postgres.error_classes import is_timeout

@@ -6,6 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from typing import Any, Final
 
+from rota.formats import viewer_time
 from rota.io import timeouts
 from rota.io.cancellation import cancel_and_wait
 from rota.io.logs.log import get_logger
@@ -23,7 +24,10 @@ class LoopState:
         self._tasks: set[asyncio.Task[Any]] = set()
 
     async def cached[T](self, key: Hashable, load: Callable[[], Awaitable[T]], *, for_s: float) -> T:
-        """Returns a result that is at most `for_s` seconds old. Concurrent callers share one call of `load`."""
+        """Returns a result that is at most `for_s` seconds old. Concurrent callers share one call of `load`.
+
+        Viewers in all time zones share the result, so `load` runs in UTC.
+        """
         now = time.monotonic()
         started_at, task = self._cache.get(key, (now, None))
         if task is None or (task.done() and (now - started_at > for_s or task.cancelled() or task.exception())):
@@ -49,7 +53,7 @@ class LoopState:
 
         Unlike a timeout block, it does not wait for the cancellation, which takes long if the server hangs.
         """
-        task = self._start(work)
+        task = self._start(work, viewer_time.new_context())
         try:
             if not await timeouts.wait_any({task}, timeout_s):
                 raise TimeoutError
@@ -62,9 +66,9 @@ class LoopState:
         while self._tasks:
             await cancel_and_wait(self._tasks)
 
-    def _start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def _start[T](self, work: Coroutine[Any, Any, T], context: contextvars.Context | None = None) -> asyncio.Task[T]:
         # The task outlives its request, so it does not inherit the request's context variables.
-        task = asyncio.create_task(work, context=contextvars.Context())
+        task = asyncio.create_task(work, context=context or contextvars.Context())
         self._tasks.add(task)
         task.add_done_callback(self._forget)
         return task

@@ -11,8 +11,9 @@ import jinja2
 from markupsafe import Markup
 from starlette.responses import Response
 
-from rota.console import formats, viewer_time
+from rota.console import formats
 from rota.console.problems import Problem
+from rota.formats import viewer_time
 from rota.formats.durations import duration
 from rota.formats.hints import ROTA, start_worker
 from rota.formats.text import visible

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any, Final, Literal, cast
@@ -9,11 +10,11 @@ from uuid import UUID
 
 from msgspec import Meta, structs
 
-from rota.console import viewer_time
 from rota.console.access import User
 from rota.console.parameters import YEARS, ExactName, Params
 from rota.console.problems import Problem, invalid
 from rota.errors import SettingsError
+from rota.formats import viewer_time
 from rota.formats.units import parse_duration
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.arguments.validation import DELAY_S_MAX
@@ -210,6 +211,9 @@ def conditions_of(params: JobFilterParams) -> Iterator[Condition]:
 def _shown(name: str, value: object) -> str:
     if name == "due":
         return "now" if value else "later"
+    if name.endswith(("since", "until")):
+        with suppress(ValueError, OverflowError):
+            return viewer_time.full(viewer_time.as_utc(datetime.fromisoformat(str(value))))
     return "running" if (name, value) == ("state", "leased") else str(value)
 
 

@@ -9,13 +9,14 @@ a race, and let a loser win at once. docs/reference/administration.md has the ta
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set
-from datetime import UTC, datetime
+from datetime import datetime
 from itertools import chain
 from typing import Final
 
 from msgspec import Struct, structs
 
 from rota.errors import JobNotFound, StepError
+from rota.formats import viewer_time
 from rota.formats.hints import ROTA
 from rota.model.ids import JobId
 from rota.queue.history.retry_order import awaited_first
@@ -408,14 +409,15 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
 def _time_notes(job: RetryFacts, changes: RetryChanges) -> Iterator[str]:
     if job.state in ENDED and job.epoch == 0 and job.now < job.run_after < NEVER:
         if changes.run_after is None:
-            yield f"It was due at {_time(job.run_after)}, but runs at once."
+            yield f"It was due at {viewer_time.full(job.run_after)}, but runs at once."
         else:
-            yield f"It keeps its start time, {_time(job.run_after)}."
+            yield f"It keeps its start time, {viewer_time.full(job.run_after)}."
     had_deadline = job.expires_at is not None or job.expires_s is not None
     if had_deadline and changes.expires_at is None and changes.expires_s is None:
         yield "Its deadline is removed."
     if changes.expires_at is not None and changes.expires_at <= job.now:
-        yield f"Its deadline, {_time(changes.expires_at)}, has passed, so it expires. Another retry removes that."
+        deadline = viewer_time.full(changes.expires_at)
+        yield f"Its deadline, {deadline}, has passed, so it expires. Another retry removes that."
 
 
 def _has_failed(step: Step) -> bool:
@@ -426,10 +428,6 @@ def _is_overdue(step: Step, now: datetime) -> bool:
     """Rota cannot start such a sleep or timeout again, because the task may have computed it from a fixed deadline."""
     has_timer = step.type in (StepType.SLEEP, StepType.WAIT, StepType.RECEIVE)
     return has_timer and step.due_at is not None and step.due_at <= now
-
-
-def _time(at: datetime) -> str:
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _all_listed(noun: str, names: Sequence[str]) -> str:

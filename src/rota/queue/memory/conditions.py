@@ -5,7 +5,7 @@ It examines every key in each round, where the SQL function `admit` examines onl
 
 from collections import defaultdict
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import datetime
 from math import inf
 
 from rota.model.ids import JobId
@@ -77,7 +77,7 @@ class MemoryConditions:
             row = self._rows.open.get(job_id)
             if row is None or row.expires_at is None:
                 continue  # The end of an earlier job has cancelled it.
-            error = f"It did not start by {row.expires_at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
+            error = "It did not start by its deadline"
             run_after = self._rows.parked_at.get(job_id, row.run_after)
             self._batches.end_job(row, State.EXPIRED, at, last_error=error, run_after=run_after)
         return late

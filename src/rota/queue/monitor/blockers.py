@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Final
 lazy import difflib
 
+from rota.formats import viewer_time
 from rota.formats.durations import duration
 from rota.formats.hints import ROTA, start_worker
 from rota.formats.vocabulary import label
@@ -128,7 +129,7 @@ def _not_due(job: JobRow) -> Blocker:
 def future_time(job: JobRow, when: datetime) -> str:
     """Formats a time after the snapshot of a job: `2026-01-31 14:00:00 UTC, in 5 min`."""
     left_s = max(0.0, -seconds_ago(job, when))
-    return f"{when:%Y-%m-%d %H:%M:%S} UTC, in {duration(left_s)}"
+    return f"{viewer_time.full(when)}, in {duration(left_s)}"
 
 
 def paused(pause: PauseFacts) -> Blocker:

@@ -8,9 +8,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from rota.formats import viewer_time
 from rota.formats.durations import duration, span
 from rota.formats.hints import ROTA
 from rota.interfaces.commands import QueuedCall, QueuePosition
+from rota.queue.fleet.liveness import LIVE_S
 from rota.queue.job import JobRow, State
 from rota.queue.monitor.advice import Advice, Remedy
 from rota.queue.monitor.blockers import (
@@ -234,14 +236,15 @@ def _running(facts: Facts) -> Blocker:
         details.append(f"Cancellation was requested {duration(seconds_ago(job, job.cancel_asked_at))} ago.")
     if lease_left_s < 0:
         return _lease_expired(facts, -lease_left_s, details)
+    assert job.lease_until is not None, "a running job has a lease"
     details.append(
-        f"The lease lasts until {job.lease_until:%H:%M:%S} UTC. Unless it is renewed, the job stops within "
+        f"The lease lasts until {viewer_time.clock(job.lease_until)}. Unless it is renewed, the job stops within "
         f"{duration(lease_left_s)}, and {_after_stall(job)}."
     )
     details += [_describe_call(call) for call in facts.calls]
     if facts.holder_seen_s is None:
         details.append("That worker is not registered: it may have died.")
-    elif facts.holder_seen_s > 60:
+    elif facts.holder_seen_s > LIVE_S:
         details.append(f"That worker was last seen {duration(facts.holder_seen_s)} ago: it may have died.")
     state = "prefetched, and waits for a free slot or a rate limit" if facts.is_prefetched else "running"
     return Blocker("running", f"It is {state} on {job.leased_by}.", details, f"To stop it: {ROTA} jobs cancel {job.id}")

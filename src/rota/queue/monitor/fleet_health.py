@@ -104,7 +104,7 @@ def _no_worker(fleet: FleetHealth) -> Check:
     level = Level.PROBLEM if fleet.due else Level.NOTE
     finding = f"no worker is running, and {fleet.due:,} jobs are due"
     if fleet.due_as_of is not None:
-        finding += f" as of {fleet.due_as_of:%H:%M:%S} UTC"
+        finding += f" as of {duration((fleet.now - fleet.due_as_of).total_seconds())} ago"
     return Check("servers", level, finding, f"Start one: {start_worker()}")
 
 

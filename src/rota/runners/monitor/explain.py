@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 from uuid import UUID
 
+from rota.formats import viewer_time
 from rota.formats.durations import duration
 from rota.formats.hints import ROTA
 from rota.queue.job import JobRow, State
@@ -276,7 +277,7 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
             details,
             "wait: each gateway checks every 10 s" if facts.gateways else f"{ROTA} gateway, since none is running",
         )
-    details.append(f"The lease holds until {row.lease_until:%H:%M:%S} UTC, {duration(left_s)} from now.")
+    details.append(f"The lease holds until {viewer_time.clock(row.lease_until)}, {duration(left_s)} from now.")
     if facts.all_reported and job.runner_id not in {runner.runner_id for runner in facts.runners}:
         details.append(
             "Its runner is not connected to any gateway: if it does not come back by then, the session ends."

@@ -4,10 +4,10 @@ from uuid import UUID
 
 import pytest
 
-from rota.console import viewer_time
 from rota.console.access import User
 from rota.console.models.job_filters import JobFilterParams, conditions_of, params_of, query_of, search_filter
 from rota.console.problems import Problem
+from rota.formats import viewer_time
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.job import State
 from rota.queue.monitor.substates import Substate

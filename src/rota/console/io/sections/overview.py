@@ -11,7 +11,6 @@ from typing import Any, Final, cast
 
 from msgspec import structs
 
-from rota.console import viewer_time
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
@@ -32,6 +31,7 @@ from rota.console.models.overview import (
 from rota.console.parameters import ExactName, Name, Params
 from rota.console.views import LIVE_S, Page
 from rota.errors import DatabaseAway, DatabaseError, SettingsError
+from rota.formats import viewer_time
 from rota.io.logs.log import get_logger
 from rota.queue.fleet.servers import OrphanKind
 from rota.queue.io.store import Store
@@ -195,10 +195,13 @@ async def find_troubles(call: Call, params: Params) -> Troubles:
 @section.page("/")
 async def overview_page(call: Call, params: OverviewParams) -> Page:
     """Shows the state of the queue."""
+    zone = str(viewer_time.zone())
 
     async def draw() -> Activity:
         wanted = SeriesParams(span=(params.period or Period.HOUR).span, kind=params.kind)
-        return activity_of(await get_series(call, wanted), params.period)
+        series = await get_series(call, wanted)
+        with viewer_time.using(zone):
+            return activity_of(series, params.period)
 
     overview, troubles = await get_overview(call, params), await find_troubles(call, params)
     values: dict[str, Any] = {
@@ -206,9 +209,7 @@ async def overview_page(call: Call, params: OverviewParams) -> Page:
         "overview": overview,
         "troubles": {None: troubles},
         "kinds": params.table(overview.kinds, [troubles]),
-        "activity": await call.cached(
-            ("activity", params.period, params.kind, viewer_time.zone()), draw, for_s=CHARTS_CACHE_S
-        ),
+        "activity": await call.cached(("activity", params.period, params.kind, zone), draw, for_s=CHARTS_CACHE_S),
         "limits": {},
         "workers": None,
         "health": None,

@@ -97,8 +97,7 @@ WITH clock AS MATERIALIZED (
                 ELSE 'queued' END AS next_state,
            CASE WHEN o.cancel_asked_at IS NOT NULL THEN coalesce(o.last_error, 'Cancelled')
                 WHEN o.failure IS NOT NULL THEN o.failure
-                ELSE 'The lease ran out: ' || o.leased_by || ' wrote nothing until '
-                     || to_char(o.lease_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS') || ' UTC' END AS error
+                ELSE 'The lease ran out: ' || o.leased_by || ' wrote nothing in time' END AS error
     FROM judged AS o CROSS JOIN clock
 ), ended AS (
     DELETE FROM :"schema".open_jobs AS j USING over

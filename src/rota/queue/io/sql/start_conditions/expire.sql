@@ -13,7 +13,7 @@ WITH ended AS (
 )
 INSERT INTO :"schema".ended_jobs (state, finished_at, run_after, tries, last_error, progress, :carried_columns)
 SELECT 'expired', coalesce($1, now()), coalesce(own_run_after, parked_at, run_after), tries,
-       'It did not start by ' || to_char(expires_at AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS') || ' UTC', progress,
+       'It did not start by its deadline', progress,
        :carried_columns
 FROM ended
 RETURNING id, kind, batch_id

@@ -1,16 +1,17 @@
-"""The time zone in which pages show times and forms read them. The page's script reports it in a cookie.
+"""The time zone in which a person reads and types times. Format every time in a sentence with `full`.
 
-The API always uses UTC, and so does a browser without scripts.
+The console sets the zone for each page, whose script reports it in a cookie. Everywhere else it is UTC: in the API, in
+a command, and in a browser without scripts. A text that is stored, or cached for all viewers, should contain no time.
 """
 
 import contextlib
 import functools
 import re
 from collections.abc import Iterator
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from datetime import UTC, datetime, tzinfo
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+lazy from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 COOKIE: Final = "rota_zone"
 
@@ -30,6 +31,24 @@ def using(name: str) -> Iterator[None]:
         yield
     finally:
         _zone.reset(token)
+
+
+def new_context() -> Context:
+    """Returns a context for a task, in which only the current time zone is set."""
+    context = Context()
+    context.run(_zone.set, zone())
+    return context
+
+
+def full(at: datetime) -> str:
+    """Formats a time in the viewer's time zone: `2026-01-31 14:00:00 UTC+01:00`."""
+    shown = local(at)
+    return f"{shown:%Y-%m-%d %H:%M:%S} {label(shown)}"
+
+
+def clock(at: datetime) -> str:
+    """Formats a time of day in the viewer's time zone: `14:00:00 UTC+01:00`."""
+    return full(at).partition(" ")[2]
 
 
 def local(at: datetime) -> datetime:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from rota.console.viewer_time import as_utc, label, local, using, zone
+from rota.formats.viewer_time import as_utc, label, local, using, zone
 
 SUMMER = datetime(2026, 7, 1, 12, tzinfo=UTC)
 
