@@ -71,6 +71,7 @@ CREATE TABLE :"schema".auth_failures (
     failures            integer     NOT NULL,
     locked              boolean     NOT NULL,
     expires_at          timestamptz NOT NULL,               -- the count and the lockout end at this time
+    refusals            bigint      NOT NULL DEFAULT 0,     -- the logins that this lockout has refused
     CONSTRAINT auth_failures_pkey PRIMARY KEY (name_hash)
 );
 CREATE INDEX auth_failures_expiry ON :"schema".auth_failures (expires_at);
@@ -94,6 +95,7 @@ CREATE TABLE :"schema".console_audit (
     outcome             text        NOT NULL,
     address             text,
     details             jsonb       NOT NULL,
+    is_copy             boolean     NOT NULL DEFAULT false, -- a tenant's version of an entry of the deployment
     CONSTRAINT console_audit_pkey PRIMARY KEY (id)
 );
 CREATE INDEX console_audit_tenant ON :"schema".console_audit (tenant, id) WHERE tenant IS NOT NULL;

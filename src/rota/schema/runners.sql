@@ -135,6 +135,7 @@ CREATE UNLOGGED TABLE :"schema".gateways (
     seen_at               timestamptz NOT NULL,
     housekeeping_failures jsonb,  -- as in servers
     lists_runners         boolean     NOT NULL DEFAULT false,  -- unused: see previous_release.sql
+    runner_url            text,  -- where runners connect; null if only a proxy knows that
     CONSTRAINT gateways_pkey PRIMARY KEY (instance)
 ) WITH (fillfactor = 50, autovacuum_vacuum_threshold = 200, autovacuum_vacuum_scale_factor = 0);
 
