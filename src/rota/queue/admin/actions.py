@@ -139,13 +139,19 @@ def is_periodic(kind: str, key: str | None) -> bool:
 class ActionResult(Struct, frozen=True, gc=False):
     """The outcome of an action for one job.
 
-    For `key_held`, `holder` is the other job, if the actor may see it. `notes` are those of a retry's plan.
+    Attributes:
+        holder: For `key_held`, the other job, if the actor may see it.
+        notes: Sentences on what else the user must know, such as those of a retry's plan.
+        dependents: The jobs that are cancelled when this one ends.
+        is_paused: Whether it was made due, but a pause holds it.
     """
 
     id: JobId
     outcome: ActionOutcome
     holder: JobId | None = None
     notes: tuple[str, ...] = ()
+    dependents: tuple[JobId, ...] = ()
+    is_paused: bool = False
 
 
 _RETRY_OUTCOMES: Final = {

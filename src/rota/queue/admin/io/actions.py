@@ -28,15 +28,19 @@ from rota.queue.admin.actions import (
     refusal,
     result_of,
 )
+from rota.queue.admin.cancel_plan import CancelPlan, as_applied, outcome_of_cancel
+from rota.queue.admin.consequences import result_of_cancel, result_of_run_now
+from rota.queue.admin.io.cancels import cancel_jobs, read_cancel_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice
 from rota.queue.io.enqueue import close_batches
+from rota.queue.io.pauses import pauses_holding
 from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.rows import STATES
 from rota.queue.io.statements import queue_statements
+from rota.queue.io.store import Store
 from rota.queue.job import RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
-from rota.queue.payloads.codec import cut_text
 lazy from rota.queue.monitor.waits import Waiting
 lazy from rota.queue.payloads.edits import edited
 lazy from rota.queue.payloads.noted import noted, notes_of
@@ -72,19 +76,43 @@ class JobActions:
         self._queue_sql = queue_statements(database)
 
     async def apply(
-        self, action: Action, ids: Iterable[JobId], *, actor: Actor, to_queue: str | None = None
+        self,
+        action: Action,
+        ids: Iterable[JobId],
+        *,
+        actor: Actor,
+        to_queue: str | None = None,
+        reason: str | None = None,
+        force: bool = False,
     ) -> list[ActionResult]:
         """Applies an action in one transaction, and returns a result for each distinct id, in the order given.
 
-        Another tenant's job has the outcome `NOT_FOUND`.
+        Another tenant's job has the outcome `NOT_FOUND`. `apply_in` describes the options.
         """
         async with self.transaction() as transaction:
-            return await self.apply_in(transaction, action, ids, actor=actor, to_queue=to_queue)
+            return await self.apply_in(
+                transaction, action, ids, actor=actor, to_queue=to_queue, reason=reason, force=force
+            )
 
-    async def force_cancel(self, job_id: JobId, *, actor: Actor) -> ActionResult:
-        """Cancels a job without compensation, or interrupts its compensation."""
-        async with self.transaction() as transaction:
-            return (await self.apply_in(transaction, Action.CANCEL, [job_id], actor=actor, force=True))[0]
+    async def plan_families(self, ids: Sequence[JobId], *, actor: Actor, force: bool = False) -> list[CancelPlan]:
+        """Plans the cancellation of jobs and of their open descendants."""
+        family = await self._queue_sql.fetch("descendants.sql", ids, force)
+        targets = dict.fromkeys([*ids, *(row["id"] for row in family if row["is_open"])])
+        return await read_cancel_plans(self._queue_sql.fetch, Action.CANCEL, targets, actor=actor, force=force)
+
+    async def cancel_families(
+        self, ids: Sequence[JobId], *, actor: Actor, reason: str, force: bool = False
+    ) -> list[ActionResult]:
+        """Cancels jobs and their descendants, also those that are added later. Returns the jobs that it has changed."""
+        assert actor.tenant is None, "a descendant may belong to any tenant"
+        plans = {plan.id: plan for plan in await self.plan_families(ids, actor=actor, force=force)}
+        states = await Store(self._database).cancel(ids, children=True, reason=reason, force=force)
+        return [
+            result_of_cancel(as_applied(plans[job_id], state))
+            if job_id in plans
+            else ActionResult(job_id, outcome_of_cancel(state))
+            for job_id, state in states.items()
+        ]
 
     async def retry(self, job_id: JobId, choice: StepChoice, *, actor: Actor) -> ActionResult:
         """Retries one job. A choice that clears steps also applies to a queued job, such as one that is suspended."""
@@ -170,45 +198,35 @@ class JobActions:
         `to_queue` is the destination of a move, and `choice` applies to a retry. `are_dependents` says that the jobs
         are retried only because they have ended with another job, and `by_filter` that a filter has selected them.
         """
-        outcomes = dict.fromkeys(ids, ActionOutcome.NOT_FOUND)
+        results = {job_id: ActionResult(job_id, ActionOutcome.NOT_FOUND) for job_id in ids}
         accepted = []
-        locked = await self._lock(list(outcomes), actor.tenant, transaction.conn)
+        locked = await self._lock(list(results), actor.tenant, transaction.conn)
         later = [row["id"] for row in locked if action is Action.RUN_NOW and row["due"] is False]
         waits = await WaitQueries(self._database, conn=transaction.conn).waits_by_id(later)
         for row in locked:
-            refused = _refusal(action, row, actor, states, as_of, waits=waits.get(row["id"], ()))
-            if refused is not None:
-                outcomes[row["id"]] = refused
-                continue
-            accepted.append(row["id"])
-            if action is Action.CANCEL and row["batch_id"] is not None:
-                transaction.batches.add(row["batch_id"])
-        if in_backoff := sorted(waits.keys() & accepted):
-            # The retry of a queued job also ends the backoff of its steps.
-            await self._retry(transaction, in_backoff, NO_CHOICE)
-        retried = {}
-        if accepted and action is Action.RETRY:
-            dependents = accepted if are_dependents else ()
-            plans = await self._retry(transaction, accepted, choice, dependents=dependents, by_filter=by_filter)
-            retried = {job_id: result_of(plan) for job_id, plan in plans.items()}
-            outcomes |= {job_id: result.outcome for job_id, result in retried.items()}
-        elif accepted:
-            outcomes |= await self._change(
-                action,
-                sorted(accepted),
-                reason or f"Cancelled by {actor.name}",
-                transaction.conn,
-                force=force,
-                to_queue=to_queue,
-            )
-        held = [job_id for job_id, outcome in outcomes.items() if outcome is ActionOutcome.KEY_HELD]
-        rows = await self._sql.fetch("held_keys.sql", held, actor.tenant, conn=transaction.conn) if held else []
-        holders = {row["id"]: row["holder"] for row in rows}
-        notes = {job_id: result.notes for job_id, result in retried.items()}
-        return [
-            ActionResult(job_id, outcome, holders.get(job_id), notes.get(job_id, ()))
-            for job_id, outcome in outcomes.items()
-        ]
+            if refused := _refusal(action, row, actor, states, as_of, waits=waits.get(row["id"], ())):
+                results[row["id"]] = ActionResult(row["id"], refused)
+            else:
+                accepted.append(row["id"])
+        if not accepted:
+            return list(results.values())
+
+        match action:
+            case Action.RETRY:
+                dependents = accepted if are_dependents else ()
+                plans = await self._retry(transaction, accepted, choice, dependents=dependents, by_filter=by_filter)
+                applied = await self._with_holders(transaction, [*map(result_of, plans.values())], actor)
+            case Action.RUN_NOW:
+                applied = await self._run_now(transaction, accepted, in_backoff=sorted(waits.keys() & accepted))
+            case Action.MOVE:
+                assert to_queue is not None, "a move has a destination"
+                moved = await self._move(transaction, accepted, to_queue=to_queue)
+                applied = [ActionResult(job_id, ActionOutcome.MOVED) for job_id in moved]
+            case Action.CANCEL | Action.DELETE:
+                reason = reason or f"Cancelled by {actor.name}"
+                applied = await self._cancel(transaction, action, accepted, actor=actor, reason=reason, force=force)
+        results |= {result.id: result for result in applied}
+        return list(results.values())
 
     async def _lock(self, ids: Sequence[JobId], tenant: str | None, conn: Connection) -> list[Any]:
         """Returns the rows of lock_jobs.sql, after several attempts for those that another transaction holds."""
@@ -244,34 +262,54 @@ class JobActions:
             by_filter=by_filter,
         )
 
-    async def _change(
-        self, action: Action, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool, to_queue: str | None
-    ) -> dict[JobId, ActionOutcome]:
-        assert action is not Action.RETRY
-        match action:
-            case Action.RUN_NOW:
-                rows = await self._queue_sql.fetch("move.sql", ids, None, None, 0.0, None, None, conn=conn)
-                return {row["id"]: ActionOutcome.MADE_DUE for row in rows}
-            case Action.MOVE:
-                assert to_queue is not None, "a move has a destination"
-                rows = await self._queue_sql.fetch("move.sql", ids, None, None, None, to_queue, None, conn=conn)
-                return {row["id"]: ActionOutcome.MOVED for row in rows}
-            case Action.CANCEL:
-                rows = await self._cancel(ids, reason, conn, force=force)
-                return {
-                    row["id"]: ActionOutcome.CANCELLED if row["state"] == State.CANCELLED else ActionOutcome.STOPPING
-                    for row in rows
-                }
-            case Action.DELETE:
-                # A job leaves the queue only by ending, which frees its key and keeps the error groups right.
-                await self._cancel(ids, reason, conn, force=True)
-                rows = await self._sql.fetch("delete.sql", ids, conn=conn)
-                return {row["id"]: ActionOutcome.DELETED for row in rows}
+    async def _with_holders(
+        self, transaction: ActionTransaction, results: Sequence[ActionResult], actor: Actor
+    ) -> list[ActionResult]:
+        held = [result.id for result in results if result.outcome is ActionOutcome.KEY_HELD]
+        rows = await self._sql.fetch("held_keys.sql", held, actor.tenant, conn=transaction.conn) if held else []
+        holders = {row["id"]: row["holder"] for row in rows}
+        return [structs.replace(result, holder=holders.get(result.id)) for result in results]
 
-    async def _cancel(self, ids: Sequence[JobId], reason: str, conn: Connection, *, force: bool) -> list[Any]:
-        if self._database.is_callers:
-            return await self._queue_sql.fetch("cancel_at_commit.sql", ids, cut_text(reason), force, False, conn=conn)
-        return await self._queue_sql.fetch("cancel.sql", ids, cut_text(reason), None, force, conn=conn)
+    async def _run_now(
+        self, transaction: ActionTransaction, ids: Sequence[JobId], *, in_backoff: Sequence[JobId]
+    ) -> list[ActionResult]:
+        if in_backoff:
+            # The retry of a queued job also ends the backoff of its steps.
+            await self._retry(transaction, in_backoff, NO_CHOICE)
+        moved = await self._move(transaction, ids, delay_s=0.0)
+        pauses = await pauses_holding(self._database, moved, conn=transaction.conn)
+        return [result_of_run_now(job_id, pauses.get(job_id, ())) for job_id in moved]
+
+    async def _move(
+        self,
+        transaction: ActionTransaction,
+        ids: Sequence[JobId],
+        *,
+        delay_s: float | None = None,
+        to_queue: str | None = None,
+    ) -> list[JobId]:
+        conn = transaction.conn
+        rows = await self._queue_sql.fetch("move.sql", sorted(ids), None, None, delay_s, to_queue, None, conn=conn)
+        return [row["id"] for row in rows]
+
+    async def _cancel(
+        self,
+        transaction: ActionTransaction,
+        action: Action,
+        ids: Sequence[JobId],
+        *,
+        actor: Actor,
+        reason: str,
+        force: bool,
+    ) -> list[ActionResult]:
+        fetch = partial(self._queue_sql.fetch, conn=transaction.conn)
+        plans = await read_cancel_plans(fetch, action, ids, actor=actor, force=force)
+        # A job leaves the queue only by ending, which frees its key and keeps the error groups right.
+        cancelled = await cancel_jobs(fetch, plans, reason=reason, at_commit=self._database.is_callers, force=force)
+        transaction.batches |= cancelled.batches
+        if deleted := sorted(plan.id for plan in cancelled.plans if plan.outcome is ActionOutcome.DELETED):
+            await self._sql.fetch("delete.sql", deleted, conn=transaction.conn)
+        return [result_of_cancel(plan) for plan in cancelled.plans]
 
 
 def _refusal(

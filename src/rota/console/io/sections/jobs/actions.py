@@ -113,9 +113,7 @@ async def cancel_job(call: Call, params: CancelParams) -> JobOutcome:
 
     A job that compensates has the outcome `stopping`, and ends after its compensation.
     """
-    if params.force:
-        return reported(call, await JobActions(call.database).force_cancel(JobId(params.id), actor=actor_of(call)))
-    return await _apply_to_one(call, Action.CANCEL, params)
+    return await _apply_to_one(call, Action.CANCEL, params, force=params.force)
 
 
 @section.operation("DELETE", "/jobs/{id}", role=Role.OPERATOR)
@@ -171,9 +169,11 @@ def _applied(params: JobSelection, result: JobOutcomes) -> Redirect:
     return Redirect(message=summary(result.results) + not_retried(result.dependents))
 
 
-async def _apply_to_one(call: Call, action: Action, params: JobRef, to_queue: str | None = None) -> JobOutcome:
+async def _apply_to_one(
+    call: Call, action: Action, params: JobRef, to_queue: str | None = None, *, force: bool = False
+) -> JobOutcome:
     (result,) = await JobActions(call.database).apply(
-        action, [JobId(params.id)], actor=actor_of(call), to_queue=to_queue
+        action, [JobId(params.id)], actor=actor_of(call), to_queue=to_queue, force=force
     )
     return reported(call, result)
 
