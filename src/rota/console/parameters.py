@@ -17,6 +17,7 @@ from msgspec import Meta, Raw, Struct, inspect
 from rota.console import csrf
 from rota.console.problems import Problem, invalid
 from rota.formats import exact_json, viewer_time
+from rota.formats.typed_names import BLANK, is_blank
 from rota.formats.units import parse_boolean, parse_duration
 
 FIELDS_MAX: Final = 2000
@@ -27,7 +28,7 @@ YEARS: Final = range(2, 9999)
 Name = Annotated[str, Meta(min_length=1, max_length=200)]
 """A name or a search term, without the spaces around it."""
 ExactName = Annotated[str, Meta(min_length=1, max_length=200, extra={"verbatim": True, "not_blank": True})]
-"""A tenant or a kind. Without its spaces, it would name another one."""
+"""A tenant or a kind. Without its spaces, it would name another one. One that only looks empty is refused."""
 Seconds = Annotated[float, Meta(ge=0, le=3_155_760_000, extra={"duration": True})]
 """A duration of up to a hundred years. Forms and query strings also accept a unit, as in `5m`."""
 Verbatim = Annotated[str, Meta(max_length=1024, extra={"verbatim": True})]
@@ -150,7 +151,12 @@ def _text_values(params: type[Params], fields: Iterable[tuple[str, str]], *, str
 
 
 def _given(field: msgspec.structs.FieldInfo, texts: list[str]) -> list[str]:
-    return texts if _shape(field.type)[1].get("keep_empty") else [text for text in texts if text.strip()]
+    extra = _shape(field.type)[1]
+    if extra.get("keep_empty"):
+        return texts
+    if extra.get("not_blank"):
+        return [text for text in texts if text]
+    return [text for text in texts if text.strip()]
 
 
 def _convert(field: msgspec.structs.FieldInfo, texts: Sequence[str]) -> Any:
@@ -167,6 +173,8 @@ def _convert(field: msgspec.structs.FieldInfo, texts: Sequence[str]) -> Any:
 def _scalar(text: str, info: inspect.Type, extra: Mapping[str, Any]) -> Any:
     if "\0" in text:
         raise ValueError("it contains a NUL character")
+    if extra.get("not_blank") and is_blank(text):
+        raise ValueError(BLANK)
     if extra.get("verbatim"):
         return text
     text = text.strip()
@@ -194,8 +202,8 @@ def _decode(field: msgspec.structs.FieldInfo, text: bytes) -> Any:
     try:
         text.decode()
         value = msgspec.json.decode(text, type=field.type)
-        if value and extra.get("not_blank") and not all(one.strip() for one in (value if many else [value])):
-            raise ValueError(_EMPTY)
+        if value and extra.get("not_blank") and any(map(is_blank, value if many else [value])):
+            raise ValueError(BLANK)
         if value and isinstance(info, inspect.StrType) and not extra.get("verbatim"):
             value = msgspec.convert([one.strip() for one in value] if many else value.strip(), field.type)
         return _checked(field, value)
