@@ -42,6 +42,10 @@ def check_seen(seen: str | None, facts: object, *, subject: str) -> None:
         return
     if facts is None:
         raise Problem(409, f"{subject} no longer exists, so nothing was changed.", field=FIELD)
-    event = "was created" if seen == fingerprint(None) else "has changed"
+    raise changed(subject, event="was created" if seen == fingerprint(None) else "has changed")
+
+
+def changed(subject: str, *, event: str = "has changed") -> Problem:
+    """Returns the error for a form whose subject is not what the user saw."""
     advice = "Check the current values, then try again."
-    raise Problem(409, f"{subject} {event} since you opened this page, so nothing was changed. {advice}", field=FIELD)
+    return Problem(409, f"{subject} {event} since you opened this page, so nothing was changed. {advice}", field=FIELD)

@@ -141,6 +141,11 @@ class ScheduleRow(Definition, frozen=True, kw_only=True):
     manual_run_at: datetime | None = None
     run: Enqueued | None = None
 
+    @property
+    def definition(self) -> Definition:
+        """The part of the row that changes only with an edit."""
+        return Definition(**{name: getattr(self, name) for name in Definition.__struct_fields__})
+
 
 class SetSchedule(Definition, frozen=True, kw_only=True):
     """Creates or replaces a schedule. If `paused` is None, it stays as it is."""

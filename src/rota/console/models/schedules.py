@@ -11,7 +11,7 @@ from rota.model.stored_options import with_fields
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS
 from rota.queue.job import State
 from rota.queue.monitor.passes import schedule_in_words
-from rota.queue.schedules import LastRun, ScheduleRow, describe
+from rota.queue.schedules import Definition, LastRun, ScheduleRow, describe
 
 
 @with_fields({name: of_type for name, of_type in SCHEDULE_FIELDS.items() if name != "metadata"}, required=True)
@@ -41,6 +41,13 @@ class StoredScheduleList(Struct, frozen=True):
 
     schedules: list[StoredSchedule]
     more: bool
+
+
+def editable_facts(schedule: StoredSchedule) -> dict[str, Any]:
+    """Returns the values that the schedule's form shows and stores."""
+    return {
+        name: getattr(schedule, name) for name in schedule.__struct_fields__ if name in Definition.__struct_fields__
+    }
 
 
 def stored_schedule(row: ScheduleRow, last: LastRun | None, *, payload: str | None = None) -> StoredSchedule:

@@ -12,6 +12,7 @@ from msgspec import Meta, Raw, Struct
 from rota.console.access import Role, User
 from rota.console.parameters import Clearable, ExactName, Params, Seconds
 from rota.console.problems import invalid
+from rota.console.stale_forms import Seen
 from rota.webhooks.records import Delivery, DeliveryState, DeliveryTry, Target
 
 PAGE_ITEMS: Final = 50
@@ -92,6 +93,7 @@ class TargetChange(WebhookRef, frozen=True):
     headers: Headers | None = None
     remove_headers: bool | None = None
     rate_per_second: RatePerSecond | None = None
+    seen: Seen | None = None
 
     def __post_init__(self) -> None:
         if self.remove_headers and self.headers:
@@ -194,6 +196,18 @@ def origin_of(url: str) -> str:
     scheme, _, rest = url.partition("://")
     host = re.split(r"[/?#\\]", rest, maxsplit=1)[0]
     return f"{scheme}://{host.rpartition('@')[2]}{'/…' if rest[len(host) :].strip('/') else ''}"
+
+
+def editable_facts(target: Target) -> tuple[object, ...]:
+    """Returns the values that the target's form shows and stores."""
+    return (
+        target.url,
+        target.event_types,
+        target.description,
+        target.owners,
+        target.header_names,
+        target.rate_per_second,
+    )
 
 
 def target_for(user: User, target: Target) -> Target:

@@ -1,6 +1,7 @@
 """Stores schedules, and enqueues their runs. The rules are in `rota.queue.schedules`."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -62,19 +63,44 @@ def schedule_rows(rows: Sequence[Any]) -> list[ScheduleRow]:
     return [msgspec.json.decode(row["schedule"], type=ScheduleRow, dec_hook=from_json) for row in rows]
 
 
+class _CreatedMeanwhile(Exception):
+    """Rolls back a new schedule that has replaced another."""
+
+
 class SqlSchedules:
     """The table `schedules`. The argument `now` is for tests."""
 
     def __init__(self, sql: Statements) -> None:
         self._sql = sql
 
-    async def apply(self, request: ScheduleRequest, *, now: datetime | None = None) -> list[ScheduleRow]:
+    async def apply(
+        self, request: ScheduleRequest, *, conn: Connection | None = None, now: datetime | None = None
+    ) -> list[ScheduleRow]:
         """Runs a request, and returns the rows that it has read, written or deleted."""
         name, args = schedule_statement(request, now=now)
         try:
-            return schedule_rows(await self._sql.fetch(name, *args))
+            return schedule_rows(await self._sql.fetch(name, *args, conn=conn))
         except asyncpg.InvalidParameterValueError as error:
             raise EnqueueError(str(error).removeprefix("rota: ")) from None
+
+    async def set_if_unchanged(self, request: SetSchedule, before: ScheduleRow | None) -> ScheduleRow | None:
+        """Stores a schedule, unless its definition differs from `before`, which is None for a new one.
+
+        Returns:
+            The stored row, or None if somebody else has created, changed or deleted the schedule.
+        """
+        key = request.tenant, request.name
+        with suppress(_CreatedMeanwhile):
+            async with self._sql.database.transaction() as conn:
+                locked = schedule_rows(await self._sql.fetch("lock_schedule.sql", *key, conn=conn))
+                if [row.definition for row in locked] != ([] if before is None else [before.definition]):
+                    return None
+                (row,) = await self.apply(request, conn=conn)
+                # A row that does not exist cannot be locked.
+                if before is None and await self._sql.fetch("replaced_schedule.sql", *key, conn=conn):
+                    raise _CreatedMeanwhile
+                return row
+        return None
 
     async def last_runs(
         self, rows: Sequence[ScheduleRow], *, conn: Connection | None = None, now: datetime | None = None

@@ -261,6 +261,31 @@ class Webhooks:
         `headers` replaces all headers. It is required if the target has some and `url` names another server, so that
         their values go only where they were meant to. A new URL or new headers end the target's backoff.
         """
+        return await self._update(
+            target,
+            url=url,
+            event_types=event_types,
+            description=description,
+            owners=owners,
+            headers=headers,
+            rate_per_second=rate_per_second,
+            viewer=viewer,
+        )
+
+    async def _update(
+        self,
+        target: TargetId,
+        *,
+        url: str | None,
+        event_types: Iterable[str] | str | None,
+        description: str | None,
+        owners: Iterable[str] | str | None,
+        headers: Mapping[str, str] | str | None,
+        rate_per_second: float | None,
+        viewer: Viewer,
+        check: Callable[[Target], None] = lambda _: None,
+    ) -> Target:
+        """Implements `update`. `check` gets the locked target, and refuses the change by raising an error."""
         changes = (
             None if url is None else self._url(url),
             None if event_types is None else arguments.event_types(event_types),
@@ -271,6 +296,7 @@ class Webhooks:
         new_headers = None if headers is None else checked_headers(headers)
         async with (await self._database()).transaction() as conn:
             old = await self._one("lock_target.sql", target, viewer, conn=conn)
+            check(_target(old))
             new_url = changes[0] or old["url"]
             if new_headers is not None:
                 await self._fetch("set_headers.sql", old["id"], [*new_headers], [*new_headers.values()], conn=conn)

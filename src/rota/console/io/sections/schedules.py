@@ -11,9 +11,10 @@ from rota.console.io.section import Section
 from rota.console.io.sections.jobs.enqueue import EnqueuedJob, check_manual_kind, offered_kinds
 from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with, may_set
 from rota.console.io.sections.jobs.payloads import checked_payload
-from rota.console.models.schedules import StoredSchedule, StoredScheduleList, stored_schedule
+from rota.console.models.schedules import StoredSchedule, StoredScheduleList, editable_facts, stored_schedule
 from rota.console.parameters import ExactName, Name, Params, Seconds, Verbatim
 from rota.console.problems import Problem
+from rota.console.stale_forms import Seen, changed, check_seen, fingerprint
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import EnqueueError, PayloadError
 from rota.model.stored_options import with_fields
@@ -25,10 +26,13 @@ from rota.queue.payloads.noted import noted
 from rota.queue.schedules import (
     DeleteSchedule,
     GetSchedule,
+    LastRun,
     ListSchedules,
     PauseSchedule,
     RunSchedule,
     ScheduleRequest,
+    ScheduleRow,
+    SetSchedule,
     define,
 )
 from rota.settings.django_setting import time_zone
@@ -36,6 +40,8 @@ from rota.settings.django_setting import time_zone
 PAGE_SIZE: Final = 50
 LIST_PATH: Final = "/periodic/schedules"
 NOT_FOUND: Final = "No schedule has this name and tenant."
+EXISTS: Final = "A schedule with this name exists. Edit it, or choose another name."
+SUBJECT: Final = "This schedule"
 
 section = Section("Stored schedules")
 
@@ -71,6 +77,7 @@ class ScheduleFields(Params, frozen=True, kw_only=True):
     every_s: Seconds | None = None
     priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] = 0
     replace: bool = False
+    seen: Seen | None = None
 
 
 @section.operation("GET", "/schedules", role=Role.VIEWER)
@@ -101,11 +108,13 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     tenant = _tenant(call, params.tenant)
     if (home := call.databases.home_of(tenant or None)) not in (None, call.state.name):
         raise Problem(400, f"The tenant {tenant} lives in the database {home}. Store it there.", field="tenant")
-    stored = await Store(call.database).schedules.apply(GetSchedule(tenant, params.name))
+    rows = await Store(call.database).schedules.apply(GetSchedule(tenant, params.name))
+    stored = rows[0] if rows else None
     if stored and not params.replace:
-        raise Problem(409, "A schedule with this name exists. Edit it, or choose another name.", field="name")
+        raise Problem(409, EXISTS, field="name")
+    check_seen(params.seen, stored and editable_facts(_shown(call, stored)), subject=SUBJECT)
     # Another handler could reveal the values that this user may not see.
-    old = next((row for row in stored if row.kind == params.kind), None)
+    old = next((row for row in rows if row.kind == params.kind), None)
     if old is None:
         await check_manual_kind(call, params.kind)
     if old is not None and not params.payload:
@@ -129,7 +138,7 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     if old is not None and "metadata" not in given:
         request = structs.replace(request, metadata=old.metadata)
     try:
-        return await _apply(call, request)
+        return await _with_last_run(call, await _store(call, params, request, stored))
     except EnqueueError as error:
         raise Problem(400, str(error), field="tz") from None
 
@@ -169,7 +178,9 @@ def _stored(params: ScheduleFields, result: StoredSchedule) -> Redirect:
 
 @section.form(run_schedule)
 def _started(params: ScheduleRef, result: EnqueuedJob) -> Redirect:
-    return Redirect(message=f"{params.name} is {'due now' if result.created else 'already queued or running'}.")
+    if not result.created:
+        return Redirect(message=f"{params.name} is already queued or running.", tone="info")
+    return Redirect(message=f"{params.name} is due now.")
 
 
 @section.form(pause_schedule)
@@ -206,6 +217,7 @@ async def _form(call: Call, schedule: StoredSchedule | None) -> Page:
     inputs = inputs_for(call, (name for name in SCHEDULE_FIELDS if name != "tenant"))
     values = {
         "schedule": schedule,
+        "seen": schedule and fingerprint(editable_facts(schedule)),
         "kinds": await offered_kinds(call),
         "inputs": inputs,
         "stored": given_fields(schedule),
@@ -219,9 +231,25 @@ def _tenant(call: Call, given: str | None) -> str:
     return tenant or ""
 
 
-async def _apply(call: Call, request: ScheduleRequest) -> StoredSchedule:
+async def _store(call: Call, params: ScheduleFields, request: SetSchedule, before: ScheduleRow | None) -> ScheduleRow:
     store = Store(call.database).schedules
-    if not (rows := await store.apply(request)):
+    if params.replace and params.seen is None:
+        return (await store.apply(request))[0]
+    if row := await store.set_if_unchanged(request, before):
+        return row
+    raise changed(SUBJECT) if params.replace else Problem(409, EXISTS, field="name")
+
+
+async def _apply(call: Call, request: ScheduleRequest) -> StoredSchedule:
+    if not (rows := await Store(call.database).schedules.apply(request)):
         raise Problem(404, NOT_FOUND, field="name")
-    (last,) = await store.last_runs(rows)
-    return stored_schedule(rows[0], last, payload=call.hidden.mask(rows[0].payload) if call.user.payloads else None)
+    return await _with_last_run(call, rows[0])
+
+
+async def _with_last_run(call: Call, row: ScheduleRow) -> StoredSchedule:
+    (last,) = await Store(call.database).schedules.last_runs([row])
+    return _shown(call, row, last)
+
+
+def _shown(call: Call, row: ScheduleRow, last: LastRun | None = None) -> StoredSchedule:
+    return stored_schedule(row, last, payload=call.hidden.mask(row.payload) if call.user.payloads else None)

@@ -14,9 +14,11 @@ from rota.console.models.webhooks import (
     TargetFilter,
     WebhookPageRef,
     WebhookRef,
+    editable_facts,
     target_for,
 )
 from rota.console.parameters import Params
+from rota.console.stale_forms import fingerprint
 from rota.console.views import LIVE_S, Page
 from rota.queue.monitor.webhook_health import COUNT_MAX
 from rota.webhooks.records import ALERTS, DeliveryState
@@ -66,7 +68,9 @@ async def log_page(call: Call, params: WebhookPageRef) -> Page:
 @section.page("/webhooks/targets/{id}/edit", role=Role.ADMIN)
 async def edit_page(call: Call, params: WebhookRef) -> Page:
     """Shows the forms that change a target, rotate its secret and remove it."""
-    return Page("webhooks/edit.html", {**await _target_values(call, params), "alerts": ALERTS})
+    values = await _target_values(call, params)
+    seen = fingerprint(editable_facts(values["target"]))
+    return Page("webhooks/edit.html", {**values, "alerts": ALERTS, "seen": seen})
 
 
 @section.page("/webhooks/targets/{id}/replay", role=Role.OPERATOR)

@@ -18,11 +18,13 @@ from rota.console.models.webhooks import (
     WebhookTarget,
     WebhookTargets,
     WebhookTest,
+    editable_facts,
     joined,
     origin_of,
     target_for,
 )
 from rota.console.problems import Problem
+from rota.console.stale_forms import check_seen
 from rota.console.views import Page, Redirect
 from rota.webhooks.records import Emitted, Target
 
@@ -77,7 +79,7 @@ async def change_webhook_target(call: Call, params: TargetChange) -> Target:
         for field, value in (("url", params.url), ("event_types", params.event_types)):
             if value is not None:
                 raise Problem(403, f"{refusal} A target receives the bodies of events.", field=field)
-    target = await call.app.webhooks.update(
+    target = await call.app.webhooks._update(
         params.id,
         url=params.url,
         event_types=joined(params.event_types),
@@ -86,6 +88,7 @@ async def change_webhook_target(call: Call, params: TargetChange) -> Target:
         headers={} if params.remove_headers else params.headers,
         rate_per_second=params.rate_per_second,
         viewer=call.user.viewer,
+        check=lambda stored: check_seen(params.seen, editable_facts(stored), subject="This target"),
     )
     if params.url is not None:
         call.audit["url"] = origin_of(target.url)
@@ -187,6 +190,6 @@ def _tested(params: WebhookRef, result: WebhookTest) -> Redirect:
 @section.form(emit_webhook_event)
 def _emitted(params: EventToEmit, result: Emitted) -> Redirect:
     if not result.deliveries:
-        return Redirect(message=f"No target subscribes to {params.type}, so nothing is sent.")
+        return Redirect(message=f"No target subscribes to {params.type}, so nothing is sent.", tone="warning")
     targets = "1 target" if result.deliveries == 1 else f"{result.deliveries:,} targets"
     return Redirect("/webhooks", f"The event is emitted to {targets}.")
