@@ -52,6 +52,14 @@ def timed_out(name: str | None = None) -> Problem:
     return Problem(503, f"{database} did not finish a query in time. Try again in a moment.")
 
 
+def interrupted(problem: Problem, *, has_started: bool) -> Problem:
+    """Adds to the error of an action whether it may have taken effect. A lost reply may be that of a commit."""
+    effect = (
+        "The action may have taken effect, so check before you repeat it." if has_started else "Nothing was changed."
+    )
+    return Problem(problem.status, f"{problem} {effect}")
+
+
 def problem_of(error: Exception) -> Problem | None:
     """Returns the response for an error, or None if the error is a bug.
 

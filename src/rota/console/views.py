@@ -8,6 +8,7 @@ from rota.console.notices import Tone
 
 LIVE_S: Final = 5.0
 """The usual interval at which an open page reloads its content."""
+SESSION_ENDED: Final = "Your session had ended, so the form changed nothing."
 READ_ONLY: Final = (
     "The database that has the console's accounts is unavailable. Until it is back, you can read the other databases "
     "without payloads, but change nothing."

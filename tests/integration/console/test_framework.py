@@ -189,7 +189,7 @@ async def test_forms_and_live_updates_in_a_browser(site, notes):
     await page.get_by_label("Text").fill(MARKUP)
     await page.get_by_label("Copies").fill("many")
     await page.keyboard.press("Enter")
-    await expect(page.get_by_role("alert")).to_have_text("Invalid copies: expected a whole number.")
+    await expect(page.get_by_role("alert")).to_have_text("Invalid “Copies”: expected a whole number.")
     await expect(page.get_by_label("Copies")).to_be_focused()
     await check_page(page, "form-error")
     await page.get_by_label("Copies").fill("")

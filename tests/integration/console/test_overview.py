@@ -174,7 +174,7 @@ async def test_the_page_follows_the_queue_and_pauses_it(app, site):
         await page.get_by_label("Duration").fill("soon")
         await page.get_by_label("Note").fill(MARKUP)
         await page.get_by_role("button", name="Pause").click()
-        await expect(page.get_by_role("alert")).to_contain_text("Invalid for_s")
+        await expect(page.get_by_role("alert")).to_contain_text("Invalid “Duration”")
         await check_page(page, "pause")
         await page.get_by_label("Duration").fill(" 2 Hours ")
         await page.get_by_role("button", name="Pause").click()

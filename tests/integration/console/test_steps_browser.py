@@ -45,7 +45,7 @@ async def test_following_the_graph_sending_a_signal_and_retrying_from_a_step(sit
         await expect(page.get_by_label("Signal name")).to_have_value("approval")
         await page.get_by_label("Value").fill("yes")
         await button(page, "Send signal").click()
-        await expect(page.get_by_role("alert")).to_contain_text("Invalid value")
+        await expect(page.get_by_role("alert")).to_contain_text("Invalid “Value")
         await page.get_by_label("Value").fill('"yes"')
         await button(page, "Send signal").click()
         await expect(page.locator("#notices")).to_have_text("The signal 'approval' was sent, and the job continues.")

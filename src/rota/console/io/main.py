@@ -25,8 +25,9 @@ from rota.console.io.databases import Databases
 from rota.console.io.routes import Route, Routes, routes_of
 from rota.console.io.section import Reply, Section
 from rota.console.io.templates import static_response
-from rota.console.problems import Problem, problem_of, timed_out
-from rota.console.views import Page, Redirect
+from rota.console.notices import Notice
+from rota.console.problems import Problem, interrupted, problem_of, timed_out
+from rota.console.views import SESSION_ENDED, Page, Redirect
 from rota.formats import viewer_time
 from rota.io.logs.log import get_logger
 from rota.io.loop_local import LoopLocal
@@ -139,17 +140,17 @@ class Console:
             return Visit(request, databases, databases.named[name], base_of(name), self._own_login)
         return Visit(request, databases, databases.main, "", self._own_login)
 
-    async def _respond(self, visit: Visit) -> Response:
-        request = visit.request
+    def _routes_for(self, visit: Visit) -> Routes:
         if visit.base:
-            routes = self._named_routes
-        elif visit.databases.named:
-            routes = self._root_routes
-        else:
-            routes = self._routes
+            return self._named_routes
+        return self._root_routes if visit.databases.named else self._routes
+
+    async def _respond(self, visit: Visit) -> Response:
+        request, routes = visit.request, self._routes_for(visit)
         found = routes.match(request.scope["path"].removeprefix(request.scope["root_path"] + visit.base))
         method = "GET" if request.method == "HEAD" else request.method
         route, request.scope["path_params"] = next((one for one in found if one[0].method == method), (None, {}))
+        has_started = False
         try:
             if route is None:
                 raise Problem(405, f"This URL does not accept {method}.") if found else Problem(404, "No such page.")
@@ -161,6 +162,7 @@ class Console:
                     visit = replace(call, pool=await call.state.open())
             elif route.uses_database:
                 await require_accounts(visit)
+            has_started = True
             response = self._response(visit, await route.handler(visit))
             if route.uses_database and method != "GET" and not visit.base:
                 await apply_to_known_logins(visit)
@@ -168,7 +170,12 @@ class Console:
             # The host's `authenticate` raised it, so the host's handlers turn it into a response.
             raise
         except Exception as error:
-            response = self._error_response(visit, error)
+            problem = _problem_of(visit, error)
+            is_action = route is not None and not route.public and method != "GET"
+            # A `Problem` from the action itself is a deliberate refusal.
+            if is_action and problem.status >= 500 and not (has_started and problem is error):
+                problem = interrupted(problem, has_started=has_started)
+            response = self._error_response(visit, problem)
             if response.status_code == 405:
                 response.headers["Allow"] = ", ".join(sorted({one.method for one, _ in found}))
         response.headers.update(surroundings.headers(visit))
@@ -207,17 +214,14 @@ class Console:
 
         return responses.page_response(visit, reply, menu=menu, can=can)
 
-    def _error_response(self, visit: Visit, error: Exception) -> Response:
-        problem = timed_out() if is_timeout(error) else problem_of(error)
-        if problem is None:
-            log.error("console request failed", path=visit.path, exc_info=error)
-            problem = Problem(500, "The console has a bug. Its log has the details.")
-        elif problem.status == 503 and problem is not error:
-            log.warning("console is unavailable", path=visit.path, error=str(error))
+    def _error_response(self, visit: Visit, problem: Problem) -> Response:
         if responses.wants_json(visit) or visit.is_live_update:
             return responses.problem_json(problem)
         if problem.status == 401 and (login := self._login_page(visit)):
-            return RedirectResponse(login, 303)
+            response = RedirectResponse(login, 303)
+            if visit.request.method == "POST":
+                responses.set_notice(visit, response, Notice(SESSION_ENDED, "warning"))
+            return response
         return self._response(visit, responses.problem_page(problem))
 
     def _login_page(self, visit: Visit) -> str | None:
@@ -237,6 +241,17 @@ def _all_sections() -> Sequence[Section]:
         importlib.import_module(one.name) for one in pkgutil.walk_packages(sections.__path__, f"{sections.__name__}.")
     ]
     return [module.section for module in modules if isinstance(getattr(module, "section", None), Section)]
+
+
+def _problem_of(visit: Visit, error: Exception) -> Problem:
+    """Returns what the client learns of an error, and logs the rest."""
+    problem = timed_out() if is_timeout(error) else problem_of(error)
+    if problem is None:
+        log.error("console request failed", path=visit.path, exc_info=error)
+        return Problem(500, "The console has a bug. Its log has the details.")
+    if problem.status == 503 and problem is not error:
+        log.warning("console is unavailable", path=visit.path, error=str(error))
+    return problem
 
 
 def _with_prefix(scope: Scope) -> Scope:

@@ -70,6 +70,9 @@ async def _run(operation: Operation, call: Call, parse: Callable[[], Params]) ->
     except (Problem, AccountError) as problem:
         outcome = "denied" if problem.status == 403 else "failed"
         raise
+    except DatabaseError:
+        outcome = "unknown"  # The database may have committed before it failed.
+        raise
     finally:
         call.state.clear_cache()
         await _record(operation, call, params, outcome)

@@ -47,9 +47,13 @@ def redirect_response(visit: Visit, redirect: Redirect) -> Response:
     location = visit.prefix + visit.base + local_path(redirect.to)
     response = json_response({"location": location}) if wants_json(visit) else RedirectResponse(location, 303)
     if redirect.message:
-        value = notices.to_cookie(notices.Notice(redirect.message, redirect.tone))
-        visit.set_cookie(response, notices.COOKIE, value, max_age_s=30)
+        set_notice(visit, response, notices.Notice(redirect.message, redirect.tone))
     return response
+
+
+def set_notice(visit: Visit, response: Response, notice: notices.Notice) -> None:
+    """Lets the next page show a notice."""
+    visit.set_cookie(response, notices.COOKIE, notices.to_cookie(notice), max_age_s=30)
 
 
 def page_response(

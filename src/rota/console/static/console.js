@@ -2,6 +2,8 @@
 "use strict";
 
 const POLL_TIMEOUT_MS = 20000;
+const NO_RESPONSE = "The console does not respond. This page is out of date.";
+const LOG_IN = "Log in again in a new tab";
 
 // Storage throws if the browser blocks it.
 function stored(name, value) {
@@ -19,6 +21,16 @@ function element(tag, className, text) {
 
 function parse(html) {
   return new DOMParser().parseFromString(html, "text/html");
+}
+
+// Links open in a new tab, so that this one keeps what was typed.
+function linkToThisPage(text) {
+  return Object.assign(element("a", "", text), { href: location.href.split("#")[0], target: "_blank" });
+}
+
+// A host application may redirect to its login before the console sees the request.
+function isLoggedOut(response) {
+  return response.status === 401 || response.type === "opaqueredirect";
 }
 
 async function errorOf(response) {
@@ -50,6 +62,59 @@ function reportZone() {
   if (isReported() && "repeatable" in page) location.reload();
 }
 
+// --- Fields
+
+const POSTED = "form[method=post]";
+
+// The selection of rows and static fields follow the page. They do not say what a form acts on.
+function fieldsOf(form) {
+  return [...form.querySelectorAll("input, textarea, select")].filter((one) => !one.matches("[name=csrf], [data-row], [data-all-rows], [data-static]"));
+}
+
+function isToggle(field) {
+  return field.type === "checkbox" || field.type === "radio";
+}
+
+function valueOf(field) {
+  return isToggle(field) ? field.checked : field.value;
+}
+
+// The value that the server rendered.
+function defaultOf(field) {
+  if (isToggle(field)) return field.defaultChecked;
+  if (field.type === "select-one") return (field.querySelector("option[selected]") ?? field.options[0])?.value ?? "";
+  // The browser normalizes some values, such as times, so this asks a copy.
+  const copy = field.cloneNode(true);
+  copy.value = field.defaultValue;
+  return copy.value;
+}
+
+function isEdited(field) {
+  return valueOf(field) !== defaultOf(field);
+}
+
+function labelOf(field) {
+  const text = field.closest(".field")?.querySelector("span") ?? field.closest("label");
+  return (text?.textContent ?? field.getAttribute("aria-label") ?? "").trim().replace(/\s+/g, " ").replace(/ \([^()]*\)$/, "");
+}
+
+// Two forms with the same signature do the same, and offer the same fields with the same values.
+function signatureOf(form) {
+  const fields = fieldsOf(form).map((one) => [one.name, one.type, labelOf(one), defaultOf(one), isToggle(one) && one.value]);
+  const buttons = [...form.querySelectorAll("button[name], button[formaction]")].map((one) => [one.value, one.getAttribute("formaction")]);
+  return JSON.stringify([form.getAttribute("action"), fields, buttons]);
+}
+
+// What a form acts on, whatever its present values are.
+function subjectOf(form) {
+  const hidden = fieldsOf(form).filter((one) => one.type === "hidden" && one.name !== "seen");
+  return JSON.stringify([form.getAttribute("action"), idOf(form), hidden.map((one) => [one.name, one.value])]);
+}
+
+function editedForms() {
+  return [...document.querySelectorAll(`main ${POSTED}`)].filter((form) => fieldsOf(form).some(isEdited));
+}
+
 // --- Live updates
 
 // A form's `id` property would be its field named "id", so this reads the attribute.
@@ -64,6 +129,8 @@ function morph(old, fresh) {
     return;
   }
   if (old.hasAttribute("data-static") && fresh.hasAttribute("data-static")) return;
+  const isForm = old.matches(POSTED) || fresh.matches(POSTED);
+  if (isForm && signatureOf(old) !== signatureOf(fresh)) return old.replaceWith(fresh);
   const isUserState = (name) => name === "open";
   for (const name of old.getAttributeNames()) {
     if (!fresh.hasAttribute(name) && !isUserState(name)) old.removeAttribute(name);
@@ -93,6 +160,25 @@ function morph(old, fresh) {
   }
 }
 
+// Shows the content of a fresh page around the `kept` forms, which stay exactly as they are. If one of them is no longer
+// on that page in the same shape, this changes nothing and returns false.
+function showAround(kept, fresh) {
+  const main = document.querySelector("main");
+  const candidates = [...fresh.querySelectorAll(`main ${POSTED}`)];
+  for (const [number, form] of kept.entries()) {
+    const twin = candidates.find((one) => !one.hasAttribute("data-twin") && signatureOf(one) === signatureOf(form));
+    if (!twin) return false;
+    twin.setAttribute("data-twin", number);
+    while (twin.closest("[data-static]")) twin.closest("[data-static]").removeAttribute("data-static");
+  }
+  const focused = document.activeElement;
+  for (const form of kept) form.replaceWith(form.cloneNode(true));
+  morph(main, fresh.querySelector("main"));
+  for (const [number, form] of kept.entries()) main.querySelector(`[data-twin="${number}"]`).replaceWith(form);
+  if (focused !== document.activeElement) focused.focus({ preventScroll: true });
+  return true;
+}
+
 // An update must not move rows or fields that the user is working with.
 function isBusy() {
   const main = document.querySelector("main");
@@ -105,26 +191,35 @@ function isBusy() {
   );
 }
 
-function showOutage(message) {
+// Says why the page is out of date. Null removes the notice.
+function showOutage(message, { tone = "danger", link } = {}) {
   const shown = document.getElementById("outage");
-  if (shown?.textContent === message) return;
+  if (shown?.firstChild.textContent === message) return;
   shown?.remove();
-  if (message) document.getElementById("notices").append(Object.assign(element("p", "notice danger", message), { id: "outage" }));
+  if (!message) return;
+  const notice = Object.assign(element("p", `notice ${tone}`, message), { id: "outage" });
+  if (link) notice.append(" ", linkToThisPage(link));
+  document.getElementById("notices").append(notice);
+}
+
+function fetchThisPage() {
+  return fetch(location.href, { headers: { "Rota-Live": "1" }, redirect: "manual", signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
 }
 
 async function update() {
-  const options = { headers: { "Rota-Live": "1" }, redirect: "manual", signal: AbortSignal.timeout(POLL_TIMEOUT_MS) };
-  const response = await fetch(location.href, options);
-  const isLoggedOut = response.type === "opaqueredirect" || [401, 403].includes(response.status);
-  if (isLoggedOut || (response.ok && document.querySelector("[data-reload]"))) return location.reload();
-  if (!response.ok) {
-    if (!document.querySelector("[data-reload]")) showOutage(`${(await errorOf(response)).error} This page is out of date.`);
+  const response = await fetchThisPage();
+  if (document.querySelector("[data-reload]")) {
+    if (response.status < 500) location.reload();
     return;
   }
+  if (isLoggedOut(response)) return showOutage("Your session has ended, so this page is out of date.", { link: LOG_IN });
+  if (response.status === 403 && !editedForms().length) return location.reload();
+  if (!response.ok) return showOutage(`${(await errorOf(response)).error} This page is out of date.`);
   const fresh = parse(await response.text());
-  showOutage(null);
-  const main = document.querySelector("main");
-  if (!isBusy() && main.dataset.live) morph(main, fresh.querySelector("main"));
+  if (isBusy() || !document.querySelector("main").dataset.live) return;
+  if (showAround(editedForms(), fresh)) return showOutage(null);
+  const message = "This page is out of date: the form in which you typed has changed or is gone.";
+  showOutage(message, { tone: "warning", link: "Open the current page in a new tab" });
 }
 
 function isLive() {
@@ -139,7 +234,7 @@ function scheduleUpdate(delayMs) {
   document.getElementById("live")?.setAttribute("aria-pressed", isLive());
   if (!seconds) return;
   timer = setTimeout(async () => {
-    if (isLive() && !isBusy()) await update().catch(() => showOutage("The console does not respond. This page is out of date."));
+    if (isLive() && !isBusy()) await update().catch(() => showOutage(NO_RESPONSE));
     scheduleUpdate();
   }, delayMs ?? seconds * 1000);
 }
@@ -155,13 +250,38 @@ function confirmed(question, label) {
   return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
 }
 
-// The form keeps its input, so that the user only has to correct it.
-function showFormError(form, { error, field }) {
-  const input = [...form.elements].find((one) => one.name === field && one.type !== "hidden");
-  const isInPlace = Boolean(input) || form.classList.contains("stack");
-  const message = element("p", `notice danger ${isInPlace ? "form-error" : "action-error"}`, error);
-  message.setAttribute("role", "alert");
+function inputOf(form, name) {
+  return [...form.querySelectorAll("input:not([type=hidden]), textarea, select")].find((one) => one.name === name);
+}
+
+// Quoted text, which is the user's, or a word with what marks it as a parameter's name.
+const PARAMETER = /(?<!\w)(?:'[^']*'|"[^"]*"|`[^`]*`)|(?<![\w.$])(Invalid |The field )?([a-z][a-z0-9_]*)\b(=|:| is required)?/g;
+
+// Messages name the API's parameters. This puts the labels of the form's fields in their place.
+function withLabels(form, message) {
+  // The rest of an error in a JSON value names the value's own keys.
+  const isAboutJson = /^Invalid (payload|value|data|metadata)\b/.test(message);
+  return message.replace(PARAMETER, (text, before = "", name, after = "") => {
+    const input = name && inputOf(form, name);
+    const isParameter = (before && after) || (!isAboutJson && (name?.includes("_") || after === "="));
+    if (!input || !isParameter || !labelOf(input)) return text;
+    const label = input.type === "radio" ? input.closest("fieldset")?.querySelector("legend")?.textContent.trim() : labelOf(input);
+    return label ? `${before}“${label}”${after === "=" ? " = " : after}` : text;
+  });
+}
+
+function showMessage(form, message, isInPlace) {
+  message.classList.add(isInPlace ? "form-error" : "action-error");
   (isInPlace ? form : document.getElementById("notices")).append(message);
+}
+
+// The form keeps its input, so that the user only has to correct it. `remedy` is a link or a button.
+function showFormError(form, { error, field }, remedy) {
+  const input = inputOf(form, field);
+  const message = element("p", "notice danger", withLabels(form, error));
+  if (remedy) message.append(" ", remedy);
+  message.setAttribute("role", "alert");
+  showMessage(form, message, Boolean(input) || form.classList.contains("stack"));
   input?.setAttribute("aria-invalid", "true");
   input?.closest("details")?.setAttribute("open", "");
   input?.focus();
@@ -171,6 +291,61 @@ function showFormError(form, { error, field }) {
 function clearFormErrors() {
   for (const message of document.querySelectorAll(".form-error, .action-error")) message.remove();
   for (const input of document.querySelectorAll("[aria-invalid]")) input.removeAttribute("aria-invalid");
+}
+
+async function showRefusal(form, response) {
+  if (isLoggedOut(response)) {
+    return showFormError(form, { error: "Your session has ended, so nothing was changed. This tab keeps your input." }, linkToThisPage(LOG_IN));
+  }
+  const refusal = await errorOf(response);
+  if (refusal.field !== "seen") return showFormError(form, refusal);
+  const label = fieldsOf(form).some(isEdited) ? "Load the current values and keep my changes" : "Load the current values";
+  const button = Object.assign(element("button", "small", label), { type: "button" });
+  button.addEventListener("click", () => loadCurrentValues(form).catch(() => showOutage(NO_RESPONSE)));
+  showFormError(form, refusal, button);
+}
+
+function changeOf(field) {
+  const stored = defaultOf(field);
+  let change = `is now ${stored || "empty"}`;
+  if (isToggle(field)) change = `is now ${stored ? "on" : "off"}`;
+  if (field.type === "textarea") change = "has changed";
+  return `“${labelOf(field)}” ${change}${isEdited(field) ? ", and your value would replace that" : ""}.`;
+}
+
+// Copies the user's edits to the current version of a form. Returns a sentence for each value that somebody else changed.
+function copyEdits(form, current) {
+  const keyOf = (field) => JSON.stringify([field.name, field.type, isToggle(field) && field.value]);
+  const fields = new Map(fieldsOf(form).map((one) => [keyOf(one), one]));
+  const changes = [];
+  for (const field of fieldsOf(current)) {
+    const old = fields.get(keyOf(field));
+    if (!old || field.type === "hidden") continue;
+    const stored = defaultOf(field);
+    if (isEdited(old)) field[isToggle(field) ? "checked" : "value"] = valueOf(old);
+    if (stored !== defaultOf(old)) changes.push(changeOf(field));
+    if (isEdited(old) || stored !== defaultOf(old)) field.closest("details")?.setAttribute("open", "");
+  }
+  return changes;
+}
+
+// The way forward from a stale form: the fields that the user has not edited get their stored values.
+async function loadCurrentValues(form) {
+  const response = await fetchThisPage();
+  clearFormErrors();
+  if (!response.ok && response.status !== 404) return showRefusal(form, response);
+  const fresh = parse(response.ok ? await response.text() : "");
+  const twin = [...fresh.querySelectorAll(`main ${POSTED}`)].find((one) => subjectOf(one) === subjectOf(form));
+  if (!twin) return showFormError(form, { error: "This form no longer applies. Copy what you want to keep before you leave the page." });
+  const current = document.importNode(twin, true);
+  const changes = copyEdits(form, current);
+  form.replaceWith(current);
+  if (showAround([...new Set([current, ...editedForms()])], fresh)) showOutage(null);
+  const text = ["The form has the current values, and is not saved yet.", ...changes].join(" ");
+  const message = Object.assign(element("p", "notice warning", text), { tabIndex: -1 });
+  message.append(" ", linkToThisPage("Compare in a new tab"));
+  showMessage(current, message, current.classList.contains("stack"));
+  message.focus();
 }
 
 // Shows a page that is the response to a form, such as a new secret.
@@ -186,16 +361,17 @@ async function submit(form, button) {
   let question = button?.dataset.confirm ?? form.dataset.confirm;
   const queued = button?.value === "delete" ? form.querySelectorAll("[data-queued]:checked").length : 0;
   if (queued) question += ` ${queued} of them ${queued === 1 ? "is queued and has" : "are queued and have"} yet to run.`;
+  // The request is fixed now, so that a confirmation acts on what the user clicked.
+  const action = button?.getAttribute("formaction") ?? form.getAttribute("action");
+  const body = new URLSearchParams(new FormData(form, button));
   if (form.hasAttribute("aria-busy") || (question && !(await confirmed(question, button?.textContent.trim())))) return;
   clearFormErrors();
   form.setAttribute("aria-busy", "true");
   try {
-    const action = button?.getAttribute("formaction") ?? form.getAttribute("action");
-    const body = new URLSearchParams(new FormData(form, button));
-    const response = await fetch(action, { method: "POST", body, headers: { "Rota-Form": "1" } });
+    const response = await fetch(action, { method: "POST", body, headers: { "Rota-Form": "1" }, redirect: "manual" });
     if (response.ok && response.headers.get("Content-Type")?.startsWith("text/html")) showPage(await response.text());
     else if (response.ok) return location.assign((await response.json()).location);
-    else showFormError(form, await errorOf(response));
+    else await showRefusal(form, response);
   } catch {
     showFormError(form, { error: "The console does not respond. Check whether the action took effect before you repeat it." });
   }
@@ -217,6 +393,7 @@ reportZone();
 
 document.addEventListener("DOMContentLoaded", () => {
   for (const button of document.querySelectorAll("#theme, #live")) button.hidden = false;
+  for (const error of document.querySelectorAll("form[method=get] p[role=alert]")) error.textContent = withLabels(error.closest("form"), error.textContent);
   const current = document.querySelector(".sidebar [aria-current]");
   if (current) current.parentElement.scrollLeft = current.offsetLeft - current.offsetWidth;
   scheduleUpdate();

@@ -64,8 +64,10 @@ async def run_periodic_task(call: Call, params: PeriodicTaskRef) -> ManualRun:
 @section.form(run_periodic_task)
 def _requested(params: PeriodicTaskRef, run: ManualRun) -> Redirect:
     if run.already_running:
-        return Redirect(message=f"{params.name} is already running.")
-    return Redirect(message=f"{params.name} " + ("will run when its pause ends." if run.paused else "is due now."))
+        return Redirect(message=f"{params.name} is already running.", tone="info")
+    if run.paused:
+        return Redirect(message=f"{params.name} will run when its pause ends.", tone="warning")
+    return Redirect(message=f"{params.name} is due now.")
 
 
 @section.page("/periodic")
