@@ -20,6 +20,7 @@ from rota.io.actor import current_actor
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, Actor
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.admin.io.actions import JobActions
+from rota.queue.admin.io.masks import JobMasks
 from rota.queue.admin.manual import NOT_ENDED, NOT_ORDINARY, is_ordinary
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX
@@ -53,7 +54,8 @@ def correct(  # noqa: PLR0917 - the options of a command
             if not is_ordinary(job):
                 raise SettingsError(NOT_ORDINARY)
             # The payload may have been copied from the console.
-            restored = HiddenFields(program.settings.console_hidden_fields).restore(text, job.payload or "")
+            masks = JobMasks.on(await program._database(), HiddenFields(program.settings.console_hidden_fields))
+            restored = (await masks.of_task(job.kind)).restore(text, job.payload or "")
             try:
                 actions = JobActions(await program._database())
                 result = await actions.correct(job.id, restored, choice, actor=Actor(current_actor(), None))

@@ -18,6 +18,7 @@ from rota.console.problems import Problem
 from rota.io import timeouts
 from rota.io.postgres.database import Database
 from rota.queue.admin.hidden_fields import HiddenFields
+from rota.queue.admin.io.masks import JobMasks
 
 BODY_BYTES_MAX: Final = 1024 * 1024
 BODY_TIMEOUT_S: Final = 30.0
@@ -131,6 +132,7 @@ class Call(Visit):
     home: str | None = None
     pool: Database | None = None
     audit: dict[str, Any] = field(default_factory=dict)
+    _masks: JobMasks | None = field(default=None, init=False)
 
     @property
     def database(self) -> Database:
@@ -147,6 +149,13 @@ class Call(Visit):
     def hidden(self) -> HiddenFields:
         """The fields whose values no user may see."""
         return HiddenFields(self.app.settings.console_hidden_fields)
+
+    @property
+    def masks(self) -> JobMasks:
+        """Reads the masks of jobs from the primary, each once in a request."""
+        if self._masks is None:
+            self._masks = JobMasks.on(self.database, self.hidden)
+        return self._masks
 
     async def read[T](self, query: Callable[[Database], Coroutine[Any, Any, T]]) -> T:
         """Runs a heavy query on the replica, if there is one that is current, and otherwise on the primary.

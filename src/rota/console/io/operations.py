@@ -11,6 +11,7 @@ from rota.console.accounts.io.audit import AuditLog
 from rota.console.audit_details import details_of
 from rota.console.io import padded_kinds
 from rota.console.io.call import Call
+from rota.console.io.masking import masked_details, run_masked
 from rota.console.io.section import Operation
 from rota.console.parameters import Params, from_json, from_text, split_fields
 from rota.console.problems import Problem
@@ -62,10 +63,10 @@ async def _run(operation: Operation, call: Call, parse: Callable[[], Params]) ->
         raise Problem(503, READ_ONLY)
     params = parse()
     if signature.method == "GET":
-        return params, await operation.handler(call, await padded_kinds.resolved(call, params))
+        return params, await run_masked(operation.handler, call, await padded_kinds.resolved(call, params))
     outcome = "failed"
     try:
-        result = await operation.handler(call, params)
+        result = await run_masked(operation.handler, call, params)
         outcome = "ok"
     except (Problem, AccountError) as problem:
         outcome = "denied" if problem.status == 403 else "failed"
@@ -82,6 +83,8 @@ async def _run(operation: Operation, call: Call, parse: Callable[[], Params]) ->
 async def _record(operation: Operation, call: Call, params: Params | None, outcome: str) -> None:
     name = operation.signature.name
     details = redacted({**(details_of(params, private=operation.private) if params else {}), **call.audit})
+    if params is not None:
+        details = masked_details(call, params, details, done=outcome == "ok")
     if call.base:
         details = {"database": call.state.name, **details}
 

@@ -9,6 +9,7 @@ from starlette.routing import compile_path
 
 from rota.console.io import operations, padded_kinds, responses, surroundings
 from rota.console.io.call import Call
+from rota.console.io.masking import run_masked
 from rota.console.io.section import Operation, PageRoute, Reply, Section
 from rota.console.io.sections.webhooks.notices import off_targets
 from rota.console.parameters import from_text, split_fields
@@ -74,7 +75,7 @@ async def _page(page: PageRoute, call: Call) -> Reply:
     if refusal := page.requirement.refusal(call.user):
         raise Problem(403, refusal)
     fields = [*split_fields(call.request.scope["query_string"]), *call.request.path_params.items()]
-    reply = await page.handler(call, await padded_kinds.resolved(call, from_text(page.params, fields)))
+    reply = await run_masked(page.handler, call, await padded_kinds.resolved(call, from_text(page.params, fields)))
     await surroundings.note_used_pages(call)
     if isinstance(reply, Page) and (targets := await off_targets(call)):
         return replace(reply, values={**reply.values, "off_targets": targets})

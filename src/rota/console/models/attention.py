@@ -57,18 +57,18 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class RecentFailures:
-    """The number of recently failed jobs and the latest error of each kind. The numbers may be too low if `partial`."""
+    """The number of recently failed jobs and the latest one of each kind. The numbers may be too low if `partial`."""
 
     jobs: Counter[str]
-    errors: Mapping[str, str]
+    latest: Mapping[str, Failure]
     partial: bool
 
 
 def recent_failures(latest: Sequence[Failure], *, limit: int, now: datetime) -> RecentFailures:
     """Counts the recent ones among the `limit` latest failures, which are given newest first."""
     recent = [one for one in latest if now - one.finished_at <= FAILING_WITHIN]
-    errors = {one.kind: one.error for one in reversed(recent)}
-    return RecentFailures(Counter(one.kind for one in recent), errors, partial=len(recent) == limit)
+    by_kind = {one.kind: one for one in reversed(recent)}
+    return RecentFailures(Counter(one.kind for one in recent), by_kind, partial=len(recent) == limit)
 
 
 def findings(
@@ -123,7 +123,8 @@ def _failing(kinds: Sequence[KindCounts], failures: RecentFailures) -> Iterator[
             links.append(_link("Retrying jobs", "/jobs", kind=kind, state="retrying"))
         links.append(_link("Errors", "/errors", kind=kind))
         label, words = "failing" if failed else "retrying", f"{kind} has {' and '.join(parts)}"
-        yield Finding(Level.WARNING, label, words, links, error=failures.errors.get(kind))
+        latest = failures.latest.get(kind)
+        yield Finding(Level.WARNING, label, words, links, error=latest.error if latest else None)
     label = "failing" if any(kind in failures.jobs for kind, _ in affected[FINDINGS_SHOWN:]) else "retrying"
     yield from _more(len(affected), Level.WARNING, label, "task", _ALL_KINDS)
 

@@ -6,6 +6,7 @@ Both stores use it. PostgreSQL first leaves out the jobs whose values plainly di
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from rota.errors import SettingsError
@@ -67,6 +68,7 @@ class FieldTest:
         match: The condition.
         signature: The task's, or None if it is not known.
         may_have_defaults: Whether a task without a signature is assumed to have code, and so maybe defaults.
+        hides_unnamed: Whether the result must not depend on a positional argument whose name is not known.
 
     Attributes:
         value: The value to compare.
@@ -75,7 +77,15 @@ class FieldTest:
         is_known: False if the task cannot take such an argument.
     """
 
-    def __init__(self, match: PayloadMatch, signature: Signature | None, *, may_have_defaults: bool = True) -> None:
+    def __init__(
+        self,
+        match: PayloadMatch,
+        signature: Signature | None,
+        *,
+        may_have_defaults: bool = True,
+        hides_unnamed: bool = False,
+    ) -> None:
+        self._hides_unnamed = hides_unnamed
         self.match, self._signature, self._may_have_defaults = match, signature, may_have_defaults
         self._path = _named_path(match.path, signature or PLAIN)
         self._levels = _levels(self._path, signature)
@@ -116,6 +126,13 @@ class FieldTest:
             return ("args", *_HIDING.values())
         hiding = self._hiding_keys()
         return (*hiding, "args") if self._is_unplaced else hiding
+
+    @property
+    def reads_unnamed(self) -> bool:
+        """Whether it compares arguments of a Django or Celery task whose names are not known."""
+        if self._signature is not None and self._signature.layout == "rota":
+            return False
+        return self._path[0] in ("args", *_HIDING.values())
 
     def misfit(self) -> str | None:
         """Returns why no value of the declared type meets the condition, if that is certain."""
@@ -188,6 +205,8 @@ class FieldTest:
             return True
         if not isinstance(arguments, list):
             return False
+        if self._hides_unnamed:
+            return bool(arguments)
         candidates = [value_at(argument, self._path[1:]) for argument in arguments]
         return any(one is not MISSING and self._compare(one) is not False for one in candidates)
 
@@ -222,15 +241,17 @@ class FieldTests:
             signatures = {kind: signatures[kind] for kind in wanted.kinds if kind in signatures}
         matches = wanted.payload
         self.metadata = [FieldTest(match, PLAIN) for match in wanted.metadata]
-        self.by_kind = {kind: [FieldTest(match, one) for match in matches] for kind, one in signatures.items()}
+        test = partial(FieldTest, hides_unnamed=bool(wanted.hidden))
+        self.by_kind = {kind: [test(match, one) for match in matches] for kind, one in signatures.items()}
         self.for_runners = [FieldTest(match, PLAIN) for match in matches]
-        self.for_open = [FieldTest(match, None) for match in matches]
+        self.for_open = [test(match, None) for match in matches]
         # An ended job of a task that no worker declares is left over from code that has been removed.
-        self.for_ended = [FieldTest(match, None, may_have_defaults=bool(wanted.kinds)) for match in matches]
+        self.for_ended = [test(match, None, may_have_defaults=bool(wanted.kinds)) for match in matches]
         is_described = bool(wanted.kinds) and signatures.keys() >= set(wanted.kinds)
         if is_described:
             self._check_names(matches, signatures)
-        self._check_hidden({name.casefold() for name in wanted.hidden})
+        if wanted.hidden:
+            self._check_hidden({name.casefold() for name in wanted.hidden}, is_described=is_described)
         kinds = [kind for kind, one in signatures.items() if wanted.kinds or one is not PLAIN]
         self.mistakes: dict[PayloadMatch, FilterError] = {}
         for index, match in enumerate(matches):
@@ -250,10 +271,11 @@ class FieldTests:
                     f"Its arguments: {names or 'none'}."
                 )
 
-    def _check_hidden(self, hidden: set[str]) -> None:
+    def _check_hidden(self, hidden: set[str], *, is_described: bool) -> None:
         """An alias or a position must not confirm a guess of a hidden value."""
-        keys = {key for tests in self.by_kind.values() for test in tests for place in test.places for key in place}
-        if any(key.casefold() in hidden for key in keys):
+        tests = [test for some in self.by_kind.values() for test in some] + ([] if is_described else self.for_open)
+        keys = {key for test in tests for place in test.places for key in place}
+        if any(key.casefold() in hidden for key in keys) or any(test.reads_unnamed for test in tests):
             raise FilterError("The application hides this field, so it cannot be searched.")
 
     def of_payload(self, kind: str, place: str, state: str) -> list[FieldTest]:

@@ -29,7 +29,7 @@ def words(*kinds, **facts):
 def test_failures_count_for_five_minutes_and_the_latest_gives_the_error():
     latest = [failure("mail", 1, "new"), failure("mail", 300, "old"), failure("scan", 301)]
     recent = recent_failures(latest, limit=3, now=NOW)
-    assert (recent.jobs, recent.errors, recent.partial) == ({"mail": 2}, {"mail": "new"}, False)
+    assert (recent.jobs, recent.latest, recent.partial) == ({"mail": 2}, {"mail": latest[0]}, False)
 
 
 def test_a_count_that_reached_the_limit_is_a_lower_bound():

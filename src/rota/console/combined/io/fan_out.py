@@ -7,6 +7,7 @@ from typing import Final
 
 from rota.console.database_names import base_of
 from rota.console.io.call import Call
+from rota.console.io.masking import masked
 from rota.console.problems import Problem
 
 NONE_AVAILABLE: Final = "None of the databases is available. The console recovers as soon as one is back."
@@ -33,10 +34,13 @@ def call_on(call: Call, name: str) -> Call:
 async def ask_all[T](call: Call, query: Callable[[Call], Awaitable[T]]) -> Answers[T]:
     """Calls `query` for each database. It takes no longer than `console_database_timeout_s`."""
 
+    async def answer_of(one: Call) -> T:
+        return await masked(one, await query(one))
+
     async def ask(name: str) -> T | Problem:
         one = call_on(call, name)
         try:
-            return await one.state.ask(lambda pool: query(replace(one, pool=pool)))
+            return await one.state.ask(lambda pool: answer_of(replace(one, pool=pool)))
         except Problem as problem:
             return problem
 

@@ -13,6 +13,7 @@ from msgspec import structs
 
 from rota.console.access import Role
 from rota.console.io.call import Call
+from rota.console.io.masking import masked
 from rota.console.io.section import Section
 from rota.console.io.sections.limits import list_limits
 from rota.console.io.sections.pauses import PauseList, list_pauses
@@ -106,7 +107,7 @@ async def admin_jobs(call: Call, params: Params) -> AdminJobs:
 
     The result is that of `rota admin jobs --json`. A tenant's admin gets the tenant's and the deployment's jobs.
     """
-    return cast(AdminJobs, (await counts_and_failures(call)).plain())
+    return cast(AdminJobs, (await masked(call, await counts_and_failures(call))).plain())
 
 
 async def counts_and_failures(call: Call) -> Overview:
@@ -182,6 +183,7 @@ async def find_troubles(call: Call, params: Params) -> Troubles:
             lambda: call.read(lambda database: MonitorQueries(database).failed(viewer=viewer, limit=FAILURES_EXAMINED)),
         )
         failures = attention.recent_failures(latest, limit=FAILURES_EXAMINED, now=now)
+    failures = await masked(call, failures)
     targets = await call.cached(
         "troubled targets",
         lambda: call.read(lambda database: troubled_targets(database, viewer, limit=attention.FINDINGS_SHOWN)),

@@ -7,6 +7,7 @@ from msgspec import Meta, Raw, structs
 
 from rota.console.access import Role
 from rota.console.io.call import Call
+from rota.console.io.masking import masked_with
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.enqueue import EnqueuedJob, check_manual_kind, offered_kinds
 from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with, may_set
@@ -18,6 +19,7 @@ from rota.console.stale_forms import Seen, changed, check_seen, fingerprint
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import EnqueueError, PayloadError
 from rota.model.stored_options import with_fields
+from rota.queue.admin.hidden_fields import JobMask
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.io.store import Store
@@ -87,9 +89,12 @@ async def list_schedules(call: Call, params: ScheduleFilter) -> StoredScheduleLi
     tenant = _tenant(call, params.tenant) or None
     rows = await store.apply(ListSchedules(tenant, params.prefix or "", *start, PAGE_SIZE + 1))
     page = rows[:PAGE_SIZE]
-    return StoredScheduleList(
-        list(map(stored_schedule, page, await store.last_runs(page), strict=True)), len(rows) > PAGE_SIZE
-    )
+    await call.masks.of_tasks({row.kind for row in page})
+    schedules = [
+        masked_with(await _mask_of(call, row), stored_schedule(row, last))
+        for row, last in zip(page, await store.last_runs(page), strict=True)
+    ]
+    return StoredScheduleList(schedules, len(rows) > PAGE_SIZE)
 
 
 @section.operation("GET", "/schedules/schedule", role=Role.VIEWER)
@@ -112,7 +117,7 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     stored = rows[0] if rows else None
     if stored and not params.replace:
         raise Problem(409, EXISTS, field="name")
-    check_seen(params.seen, stored and editable_facts(_shown(call, stored)), subject=SUBJECT)
+    check_seen(params.seen, stored and editable_facts(await _shown(call, stored)), subject=SUBJECT)
     # Another handler could reveal the values that this user may not see.
     old = next((row for row in rows if row.kind == params.kind), None)
     if old is None:
@@ -121,11 +126,16 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
         payload = old.payload
     else:
         original = old.payload if old is not None and call.user.payloads else None
-        payload = checked_payload(call, params.kind, bytes(params.payload) or b"{}", stored=original)
+        payload = await checked_payload(call, params.kind, bytes(params.payload) or b"{}", stored=original)
     if old is not None:
         payload = edited(noted(old.payload, old.payload_notes), payload)
     given, before = given_fields(params), given_fields(old)
     before.pop("metadata", None)
+    if stored:
+        # A key that was shown with a mask keeps its value.
+        keys = {name: value for name, value in given_fields(stored).items() if name.endswith("_key")}
+        shown = masked_with(await _mask_of(call, stored), keys)
+        given |= {name: keys[name] for name in keys if given.get(name) == shown[name]}
     check_rights(call, given, stored=before)
     kept = {name: value for name, value in before.items() if not may_set(call, name)}
     job = job_with(call, params.kind, payload, kept | given | {"tenant": tenant or None})
@@ -248,8 +258,14 @@ async def _apply(call: Call, request: ScheduleRequest) -> StoredSchedule:
 
 async def _with_last_run(call: Call, row: ScheduleRow) -> StoredSchedule:
     (last,) = await Store(call.database).schedules.last_runs([row])
-    return _shown(call, row, last)
+    return await _shown(call, row, last)
 
 
-def _shown(call: Call, row: ScheduleRow, last: LastRun | None = None) -> StoredSchedule:
-    return stored_schedule(row, last, payload=call.hidden.mask(row.payload) if call.user.payloads else None)
+async def _shown(call: Call, row: ScheduleRow, last: LastRun | None = None) -> StoredSchedule:
+    mask = await _mask_of(call, row)
+    payload = mask.payload(row.payload) if call.user.payloads else None
+    return masked_with(mask, stored_schedule(row, last, payload=payload))
+
+
+async def _mask_of(call: Call, row: ScheduleRow) -> JobMask:
+    return JobMask(await call.masks.of_task(row.kind), row.payload, [row.metadata])

@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, Literal
 
@@ -19,9 +19,11 @@ from rota.queue.admin.details import (
     Relative,
     StoredJson,
 )
-from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, HiddenFields
+from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, PayloadMask
+from rota.queue.admin.io.masks import JobMasks
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.io.steps import rejected_from_rows, related_from_rows, timeline_from_rows
+from rota.queue.admin.quotes import Quotes
 from rota.queue.admin.rejected import REJECTED_EXPLAINED, RejectedValues
 from rota.queue.admin.related import COUNTED_MAX, JOBS_SHOWN, JOINS_MAX, Related
 from rota.queue.admin.timeline import RESULT_CHARS_SHOWN, STEPS_SHOWN, CurrentStep, Timeline
@@ -57,18 +59,17 @@ class JobInspector:
         database: The database.
         viewer: Selects the jobs that the user may see.
         payloads: Whether the user may see payloads, results, progress, logs and tracebacks.
-        hidden: The fields whose values are masked in all JSON that this returns.
+        masks: Masks all JSON and log records that this returns. Errors and keys stay as they are, because the caller
+            may decide by them.
     """
 
-    def __init__(
-        self, database: Database, viewer: Viewer, *, payloads: bool, hidden: HiddenFields = NOTHING_HIDDEN
-    ) -> None:
+    def __init__(self, database: Database, viewer: Viewer, *, payloads: bool, masks: JobMasks | None = None) -> None:
         self._sql = admin_statements(database)
         self._store = Store(database)
         self._waits = WaitQueries(database)
         self._tenant = viewer.tenant
         self._payloads = payloads
-        self._hidden = hidden
+        self._masks = masks or JobMasks.on(database, NOTHING_HIDDEN)
 
     def shows_contents(self, job: JobRow) -> bool:
         """Returns whether the user may see this job's payload, result, progress, log and tracebacks."""
@@ -146,7 +147,7 @@ class JobInspector:
             job.id, limit=limit, value_chars=chars + 1 if self._payloads else None
         )
         rejected = await self.rejected(job, limit=limit, value_chars=chars)
-        return timeline_from_rows(rows, unread, rejected, result_chars=chars, hidden=self._hidden)
+        return timeline_from_rows(rows, unread, rejected, result_chars=chars, mask=await self._masks.of_job(job.id))
 
     async def rejected(
         self, job: JobRow, *, limit: int = REJECTED_EXPLAINED, value_chars: int = RESULT_CHARS_SHOWN
@@ -156,7 +157,7 @@ class JobInspector:
             return RejectedValues()
         chars_read = value_chars + 1 if self._payloads else None
         rows = await self._waits.rejected_values(job.id, limit=limit, value_chars=chars_read)
-        return rejected_from_rows(rows, value_chars=value_chars, hidden=self._hidden)
+        return rejected_from_rows(rows, value_chars=value_chars, mask=await self._masks.of_job(job.id))
 
     async def related(self, job: JobRow, *, limit: int = JOBS_SHOWN) -> Related:
         """Returns a job's parent, children, joined jobs, predecessors and dependents: up to `limit` of each group."""
@@ -193,30 +194,40 @@ class JobInspector:
     async def log(self, job: JobRow, *, limit: int) -> list[StoredLogEntry]:
         """Returns a job's last log records, oldest first."""
         records = await self._store.logs([job.id], limit=limit) if self.shows_contents(job) else []
-        return [replace(one, fields=one.fields and self._hidden.mask(one.fields)) for one in records]
+        mask = await self._masks.of_job(job.id)
+        return [
+            replace(one, event=mask.text(one.event), fields=one.fields and mask.json(one.fields)) for one in records
+        ]
 
     async def stream(self, job: JobRow) -> StreamTail:
         """Returns the size of a job's stream and its last items. It is empty if the user or role may not read it."""
         if not self.shows_contents(job) or not (await self._sql.fetch("may_read_streams.sql"))[0]["allowed"]:
             return StreamTail()
         tail = await self._store.streams.tail(job.id, items=STREAM_ITEMS_SHOWN, chars=PREVIEW_CHARS_MAX + 1)
-        last = [structs.replace(item, value=self._hidden.mask(_elided(item.value))) for item in tail.last]
+        mask = await self._masks.of_job(job.id)
+        last = [structs.replace(item, value=mask.json(_elided(item.value))) for item in tail.last]
         return structs.replace(tail, last=last)
 
     async def whole(self, job: JobRow, value: Literal["payload", "result"]) -> str | None:
         """Returns a job's payload or result as JSON text of any size, or None if it has none."""
         rows = await self._sql.fetch("job_value.sql", job.id, value == "result") if self.shows_contents(job) else []
         text = rows[0]["value"] if rows else None
+        if text is None:
+            return None
+        mask = await self._masks.of_job(job.id)
         # Masking a large value can take a second.
-        return None if text is None else await asyncio.to_thread(self._hidden.mask, text)
+        return await asyncio.to_thread(mask.json if value == "result" else mask.payload, text)
 
     async def previews(self, jobs: Sequence[JobRow]) -> dict[JobId, StoredJson]:
         """Returns the beginning of the payloads that the user may see."""
-        ids = [job.id for job in jobs if self.shows_contents(job)]
-        if not ids:
+        kinds = {job.id: job.kind for job in jobs if self.shows_contents(job)}
+        if not kinds:
             return {}
-        rows = await self._sql.fetch("previews.sql", ids, PREVIEW_STORED_BYTES_MAX, PREVIEW_CHARS_MAX + 1)
-        return {row["id"]: self._cut(row["preview"], PREVIEW_CHARS_MAX) for row in rows}
+        # The beginning of a payload may quote a hidden value at its end.
+        chars_read = TEXT_CHARS_MAX if self._masks.hidden.chosen else PREVIEW_CHARS_MAX
+        rows = await self._sql.fetch("previews.sql", list(kinds), PREVIEW_STORED_BYTES_MAX, chars_read + 1)
+        tasks = await self._masks.of_tasks(kinds.values())
+        return {row["id"]: _preview(row["preview"], tasks[kinds[row["id"]]]) for row in rows}
 
     async def _read(self, lowest: JobId, highest: JobId, *, contents: bool) -> list[JobDetails]:
         rows = await self._sql.fetch(
@@ -225,16 +236,25 @@ class JobInspector:
         found = []
         for row in rows:
             values = dict(row)
-            shown, texts = values.pop("contents_shown"), (values.pop("payload"), values.pop("result"))
-            payload, result = (None if text is None else self._cut(text, TEXT_CHARS_MAX) for text in texts)
+            shown = values.pop("contents_shown")
+            mask = await self._masks.of_job(row["id"]) if shown else self._masks.known(row["id"])
+            payload, result = _cut(values.pop("payload"), mask.payload), _cut(values.pop("result"), mask.json)
             context, newline, metadata = (row["trace"] or "").partition("\n")
-            values["trace"] = row["trace"] and context + newline + self._hidden.mask(metadata)
-            values["progress"] = row["progress"] and self._hidden.mask(row["progress"])
+            values["trace"] = row["trace"] and context + newline + mask.json(metadata)
+            values["progress"] = row["progress"] and mask.json(row["progress"])
             found.append(JobDetails(job_from_row(values), shown, payload, result))
         return found
 
-    def _cut(self, text: str, chars_max: int) -> StoredJson:
-        return StoredJson(self._hidden.mask(text[:chars_max]), 0 < len(text) <= chars_max)
+
+def _cut(text: str | None, mask: Callable[[str], str]) -> StoredJson | None:
+    return None if text is None else StoredJson(mask(text[:TEXT_CHARS_MAX]), 0 < len(text) <= TEXT_CHARS_MAX)
+
+
+def _preview(text: str, task: PayloadMask) -> StoredJson:
+    if len(text) > TEXT_CHARS_MAX:
+        return StoredJson("", complete=False)
+    quotes = Quotes(task.values(text))
+    return StoredJson(task.mask(text[:PREVIEW_CHARS_MAX], quotes), 0 < len(text) <= PREVIEW_CHARS_MAX)
 
 
 def _elided(text: str) -> str:

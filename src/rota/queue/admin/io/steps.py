@@ -8,7 +8,7 @@ from typing import Any
 
 from rota.model.ids import JobId
 from rota.queue.admin.details import StoredJson
-from rota.queue.admin.hidden_fields import HiddenFields
+from rota.queue.admin.hidden_fields import JobMask
 from rota.queue.admin.rejected import RejectedValue, RejectedValues
 from rota.queue.admin.related import Related, RelatedGroup, RelatedJob
 from rota.queue.admin.timeline import Timeline, TimelineStep, UnreadMessage
@@ -18,10 +18,10 @@ from rota.queue.steps import StepState, StepType
 
 
 def timeline_from_rows(
-    rows: Sequence[Any], messages: Sequence[Any], rejected: RejectedValues, *, result_chars: int, hidden: HiddenFields
+    rows: Sequence[Any], messages: Sequence[Any], rejected: RejectedValues, *, result_chars: int, mask: JobMask
 ) -> Timeline:
     """Converts the rows of timeline.sql and unread_messages.sql. They have one more character of a longer value."""
-    stored = partial(_stored, chars=result_chars, hidden=hidden)
+    stored = partial(_stored, chars=result_chars, mask=mask)
     steps = []
     for row in rows:
         values = dict(row)
@@ -38,11 +38,11 @@ def timeline_from_rows(
     )
 
 
-def rejected_from_rows(rows: Sequence[Any], *, value_chars: int, hidden: HiddenFields) -> RejectedValues:
+def rejected_from_rows(rows: Sequence[Any], *, value_chars: int, mask: JobMask) -> RejectedValues:
     """Converts the rows of rejected_values.sql. They have one more character of a longer value."""
     if not rows:
         return RejectedValues()
-    stored = partial(_stored, chars=value_chars, hidden=hidden)
+    stored = partial(_stored, chars=value_chars, mask=mask)
     latest = [
         RejectedValue(row["type"], row["name"], row["step"], row["sent_at"], row["reason"], stored(row["value"]))
         for row in rows
@@ -51,8 +51,8 @@ def rejected_from_rows(rows: Sequence[Any], *, value_chars: int, hidden: HiddenF
     return RejectedValues(latest, rows[0]["number"] - deleted, deleted)
 
 
-def _stored(text: str | None, *, chars: int, hidden: HiddenFields) -> StoredJson | None:
-    return None if text is None else StoredJson(hidden.mask(text[:chars]), len(text) <= chars)
+def _stored(text: str | None, *, chars: int, mask: JobMask) -> StoredJson | None:
+    return None if text is None else StoredJson(mask.json(text[:chars]), len(text) <= chars)
 
 
 def related_from_rows(rows: Sequence[Any], waits: Mapping[JobId, Sequence[Waiting]]) -> Related:

@@ -39,7 +39,7 @@ def actor_of(call: Call) -> Actor:
 
 def inspector_of(call: Call, database: Database | None = None) -> JobInspector:
     """Returns a reader of jobs with the user's rights. By default it reads from the primary."""
-    return JobInspector(database or call.database, call.user.viewer, payloads=call.user.payloads, hidden=call.hidden)
+    return JobInspector(database or call.database, call.user.viewer, payloads=call.user.payloads, masks=call.masks)
 
 
 async def find_job(call: Call, job_id: UUID, *, field: str = "id") -> JobDetails:

@@ -38,15 +38,16 @@ async def payload_to_store(call: Call, kind: str, data: bytes, *, original: JobR
     if original is not None and (call.app.settings.console_hidden_fields or SEALED.encode() in data):
         unmasked = JobInspector(call.database, call.user.viewer, payloads=call.user.payloads)
         stored = await unmasked.whole(original, "payload")
-    return checked_payload(call, kind, data, stored=stored)
+    return await checked_payload(call, kind, data, stored=stored)
 
 
-def checked_payload(call: Call, kind: str, data: bytes, *, stored: str | None) -> str:
+async def checked_payload(call: Call, kind: str, data: bytes, *, stored: str | None) -> str:
     """Like `payload_to_store`, with the hidden values from the payload `stored`."""
     payload_type = payload_types(call).get(kind, Any)
+    mask = await call.masks.of_task(kind)
     try:
         typed = payload_text(data, Any)
-        restored = call.hidden.restore(typed, stored or "")
+        restored = mask.restore(typed, stored or "")
     except PayloadError as error:
         raise Problem(400, str(error), field="payload") from None
     try:

@@ -4,6 +4,7 @@ from uuid import UUID
 
 from rota.console.access import Role
 from rota.console.io.call import Call
+from rota.console.io.masking import event_mask
 from rota.console.io.section import Section
 from rota.console.models.webhooks import (
     BulkReplay,
@@ -70,7 +71,8 @@ async def get_webhook_delivery(call: Call, params: WebhookRef) -> Delivery:
 @section.operation("GET", "/webhooks/deliveries/{id}/body", role=Role.VIEWER, payloads=True)
 async def get_webhook_body(call: Call, params: WebhookRef) -> WebhookBody:
     """Get the body that a webhook delivery sends."""
-    return WebhookBody(call.hidden.mask(await call.app.webhooks.body(params.id, viewer=call.user.viewer)))
+    body = await call.app.webhooks.body(params.id, viewer=call.user.viewer)
+    return WebhookBody(event_mask(call, body).json(body))
 
 
 @section.operation("GET", "/webhooks/deliveries/{id}/tries", role=Role.VIEWER)
