@@ -160,6 +160,12 @@ class MemoryDependencies:
         cancelled = [other for other in others if other in self._rows.dependents_deadlines]
         return [other for other in cancelled if self._after[other].get(job_id)]
 
+    def would_end_with(self, job_id: JobId) -> list[JobRow]:
+        """Returns the open jobs that are cancelled if this one is: those that run after it, and its duplicates."""
+        waiting = [other for other in self.dependents(job_id) if other in self.held and other in self._rows.open]
+        duplicates = self.placeholders.keys() | self._rows.stand_ins.keys()
+        return [self._rows.open[other] for other in waiting if other in duplicates or self._after[other].get(job_id)]
+
     def is_awaited(self, job_id: JobId) -> bool:
         """Returns whether another job has spawned this one, joins it or runs after it."""
         return any(job_id != self._rows.stand_ins.get(other) for other in self._dependents.get(job_id, ()))

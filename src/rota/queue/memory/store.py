@@ -104,6 +104,7 @@ class MemoryStore:
         self.hold_key = conditions.hold_key
 
         self.cancel = jobs.cancel
+        self.would_end_with = dependencies.would_end_with
         self.move = jobs.move
         self.tries = jobs.tries
         self.results = jobs.results
