@@ -6,9 +6,11 @@ from functools import partial
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionResult, result_of
-from rota.queue.admin.answers import cancel_results
-from rota.queue.admin.bulk import in_other_states, selection, spared_runs
+from rota.queue.admin.bulk import in_other_states, selection
+from rota.queue.admin.cancel_plan import CancelFacts, Dependent, as_applied, plan_cancels
+from rota.queue.admin.consequences import result_of_cancel
 from rota.queue.admin.io.job_source import PROGRAM, Found
+from rota.queue.admin.next_runs import spared_runs
 from rota.queue.arguments.metadata import metadata_of
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import JobRow, State
@@ -52,9 +54,19 @@ class MemoryJobSource:
         """Cancels all matching jobs."""
         ids = self._selected(Action.CANCEL, wanted)
         parents = ids + self._in_other_states(Action.CANCEL, wanted) if children else ids
+        still_open = dict(self._store.rows.open)
+        dependents = [
+            Dependent(awaited_id=job_id, id=other.id, kind=other.kind)
+            for job_id in still_open
+            for other in self._store.would_end_with(job_id)
+        ]
         # A matching job may be cancelled as the dependent of another, before its own turn.
-        states = dict.fromkeys(ids, State.CANCELLED)
-        return cancel_results(states | self._store.cancel(parents, children=children, reason=reason))
+        states = dict.fromkeys(ids, State.CANCELLED) | self._store.cancel(parents, children=children, reason=reason)
+        jobs = [
+            CancelFacts(id=job.id, kind=job.kind, state=job.state) for job in still_open.values() if job.id in states
+        ]
+        plans = plan_cancels(Action.CANCEL, jobs, dependents, actor=PROGRAM)
+        return [result_of_cancel(as_applied(plan, states[plan.id])) for plan in plans]
 
     def _selected(self, action: Action, wanted: SearchFilter) -> list[JobId]:
         selected = selection(action, wanted, actor=PROGRAM, as_of=self._store.clock())
