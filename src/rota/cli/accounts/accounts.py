@@ -12,13 +12,14 @@ from rota.cli.options import Dsn, Json, Schema, duration_option, filter_option
 from rota.cli.parameters import Option
 from rota.console.accounts.credentials import checked_label, checked_name
 from rota.console.accounts.io.sessions import LINK_VALID_S, Sessions
-from rota.console.accounts.io.store import UNCHANGED, Accounts
+from rota.console.accounts.io.store import UNCHANGED
 from rota.console.accounts.records import Account, first_account_command
 from rota.console.accounts.rights import parse_role
 from rota.errors import SettingsError
 from rota.formats.units import DAY_S
 from rota.io import terminal
 from rota.settings import Settings
+lazy from rota.console.accounts.audit import entries_about
 
 LINK_VALID_S_MAX: Final = 7 * DAY_S
 
@@ -51,7 +52,7 @@ def add(  # noqa: PLR0917 - the options of a command
     """Add an account. The password is prompted for, or read from standard input."""
 
     async def work(command: Command) -> Account:
-        accounts, password = Accounts(command.database), None
+        accounts, password = command.accounts, None
         if not (no_password or sso or subject is not None):
             # Refuse bad input before the user has typed a password twice.
             parse_role(role)
@@ -78,7 +79,7 @@ def list_accounts(
 
     async def work(command: Command) -> list[Account]:
         wanted = None if tenant is None else checked_label(tenant, field="tenant")
-        return [account for account in await Accounts(command.database).list() if wanted in (None, account.tenant)]
+        return [account for account in await command.accounts.list() if wanted in (None, account.tenant)]
 
     accounts = run(work, dsn, schema)
     if as_json or not accounts:
@@ -122,7 +123,7 @@ def set_rights(  # noqa: PLR0917 - the options of a command
 
     async def work(command: Command) -> Account:
         scope = UNCHANGED if tenant is None and not all_tenants else tenant
-        account = await Accounts(command.database).change(
+        account = await command.accounts.change(
             name, role=role, tenant=scope, payloads=payloads, sso=sso, sso_subject=subject
         )
         await _record(command, "change_account", account)
@@ -140,7 +141,7 @@ def set_password(name: Name, as_json: Json = False, dsn: Dsn = None, schema: Sch
     """
 
     async def work(command: Command) -> Account:
-        accounts = Accounts(command.database)
+        accounts = command.accounts
         account = await accounts.set_password(name, read_password((await accounts.get(name)).name))
         await command.record("set_password", name=account.name)
         return account
@@ -154,7 +155,7 @@ def remove(name: Name, as_json: Json = False, dsn: Dsn = None, schema: Schema = 
     """Remove an account, with its sessions and API tokens."""
 
     async def work(command: Command) -> Account:
-        account = await Accounts(command.database).remove(name)
+        account = await command.accounts.remove(name)
         await command.record("remove_account", name=account.name)
         return account
 
@@ -167,7 +168,7 @@ def unlock(name: Name, as_json: Json = False, dsn: Dsn = None, schema: Schema = 
     """End an account's lockout on all servers, and reset its count of failed logins."""
 
     async def work(command: Command) -> Account:
-        account = await Accounts(command.database).unlock(name)
+        account = await command.accounts.unlock(name)
         await command.record("unlock_account", name=account.name)
         return account
 
@@ -193,8 +194,9 @@ def link(  # noqa: PLR0917 - the options of a command
 
     async def work(command: Command) -> dict[str, str | float]:
         base_url = _local_url(command.settings) if url is None else _checked_url(url)
-        account = await Accounts(command.database).get(name)
+        account = await command.accounts.get(name)
         created = await Sessions(command.database).link(name, base_url, valid_s=valid_s)
+        await command.accounts.record_for_tenants(entries_about(account, "create_login_link"))
         await command.record("create_login_link", name=account.name)
         return {"name": account.name, "url": created, "valid_s": valid_s}
 

@@ -12,7 +12,7 @@ lazy from rota.console.accounts.io.audit import ID_MAX, AuditLog
 
 
 def audit(  # noqa: PLR0917 - the options of a command
-    tenant: Annotated[str | None, filter_option("--tenant", help="Only this tenant's users.", metavar="T")] = None,
+    tenant: Annotated[str | None, filter_option("--tenant", help="Only this tenant's log.", metavar="T")] = None,
     search: Annotated[str, Option("--search", help="Only entries that contain this text.", metavar="TEXT")] = "",
     before: Annotated[
         int | None, Option("--before", help="Only entries older than this one.", metavar="ID", min=1, max=ID_MAX)

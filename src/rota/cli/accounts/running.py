@@ -16,6 +16,7 @@ from rota.cli.options import read_settings
 from rota.cli.parameters import Argument
 from rota.console.access import Role, User
 from rota.console.accounts.errors import AccountError
+from rota.console.accounts.io.store import Accounts
 from rota.console.accounts.records import KNOWN_LOGINS_REFRESH_S
 from rota.console.database_names import accounts_name
 from rota.errors import SettingsError
@@ -36,6 +37,11 @@ class Command:
     database: Database
     settings: Settings
     recorded: bool = False
+
+    @property
+    def accounts(self) -> Accounts:
+        """The accounts, as the command changes them."""
+        return Accounts(self.database, by_command=True)
 
     async def record(self, action: str, /, **details: Any) -> None:
         """Adds an entry to the audit log, in the name of the operating system's user."""

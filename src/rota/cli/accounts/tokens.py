@@ -42,7 +42,7 @@ def create(  # noqa: PLR0917 - the options of a command
     """Create an API token and print it. It cannot be shown again. Send it as: Authorization: Bearer TOKEN."""
 
     async def work(command: Command) -> NewToken:
-        token, secret = await Tokens(command.database).create(
+        token, secret = await Tokens(command.database, by_command=True).create(
             account, name, role=role, tenant=tenant, payloads=payloads, valid_s=days and days * DAY_S
         )
         await _record(command, "create_token", token)
@@ -93,7 +93,7 @@ def revoke(
     """Revoke an API token. It stops working at once."""
 
     async def work(command: Command) -> Token:
-        token = await Tokens(command.database).revoke(token_id)
+        token = await Tokens(command.database, by_command=True).revoke(token_id)
         await _record(command, "revoke_token", token)
         return token
 

@@ -1,10 +1,12 @@
 """Normalises and checks names and passwords as people type them, and hashes random secrets for storage."""
 
 import hashlib
+import re
 import unicodedata
 from typing import Final
 
 from rota.console.accounts.errors import AccountError
+from rota.formats.typed_names import trimmed
 
 NAME_LENGTH_MAX: Final = 254
 """The length of the longest e-mail address."""
@@ -14,6 +16,8 @@ PASSWORD_LENGTH_MIN: Final = 8
 PASSWORD_LENGTH_MAX: Final = 1024
 TOKEN_PREFIX: Final = "rota_"  # noqa: S105
 """Lets people, secret scanners and the console tell an API token from another system's."""
+SUFFIX_LENGTH_MAX: Final = 40
+"""The most characters of a tenant's name in the suffix of an account's name. A UUID fits."""
 
 _NAME_PUNCTUATION: Final = frozenset("@.+-_' ")
 _INVISIBLE: Final = dict.fromkeys(map(ord, "\ufeff\u200b"))
@@ -54,9 +58,30 @@ def checked_name(typed: str) -> str:
     return name
 
 
+def suffix_of(tenant: str) -> str:
+    """Returns the end of the names that a tenant's admins can give to accounts, such as `+acme`.
+
+    All tenants log in on one page, so names are unique across them. Without a suffix that is the tenant's alone, a
+    name that is taken would reveal another tenant's account.
+    """
+    if len(tenant) <= SUFFIX_LENGTH_MAX and re.fullmatch(r"[a-z0-9]+([._-][a-z0-9]+)*", tenant):
+        return f"+{tenant}"
+    words = "-".join(re.findall(r"[a-z0-9]+", tenant.lower()))
+    return f"+{words[:SUFFIX_LENGTH_MAX]}--{digest(tenant).hex()[:8]}"
+
+
+def check_suffix(name: str, tenant: str) -> None:
+    """Raises `AccountError` unless a tenant's admin can give an account this normalised name."""
+    suffix = suffix_of(tenant)
+    if not name.endswith(suffix):
+        raise AccountError(
+            f"The name of a new account of your tenant must end with {suffix}. Use {name}{suffix}.", field="name"
+        )
+
+
 def checked_label(typed: str, *, field: str) -> str:
     """Returns a tenant, a token's name or a subject without surrounding spaces, or raises `AccountError`."""
-    text = typed.translate(_INVISIBLE).strip()
+    text = trimmed(typed.translate(_INVISIBLE))
     if not 0 < len(text) <= LABEL_LENGTH_MAX or any(unicodedata.category(char) in ("Cc", "Cs") for char in text):
         raise AccountError(f"Invalid {field}: use 1 to {LABEL_LENGTH_MAX} characters, on one line.", field=field)
     if field == "tenant" and text != typed:

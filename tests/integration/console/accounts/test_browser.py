@@ -118,3 +118,28 @@ async def test_an_admin_adds_unlocks_changes_and_removes_an_account_and_the_audi
     await page.get_by_label("Search").fill("LOCKED")
     await page.keyboard.press("Enter")
     await expect(page.locator("tbody tr")).to_have_count(1)
+
+
+async def test_a_tenants_admin_adds_an_account_and_keeps_the_input_of_a_stale_form(site):
+    page, root = await site.page("/accounts", tenant="acme"), await site.client()
+    await page.get_by_role("textbox", name="Name").fill("bob")
+    await page.get_by_label("Password").fill(PASSWORD)
+    await page.get_by_label("May see payloads").check()
+    await press(page, "Add account")
+    await expect(page.get_by_role("alert")).to_contain_text("Use bob+acme.")
+    await check_page(page, "accounts-tenant")
+    await page.get_by_role("textbox", name="Name").fill("bob+acme")
+    await press(page, "Add account")
+    await page.get_by_role("link", name="bob+acme").click()
+
+    await page.get_by_label("Role").select_option("operator")
+    await root.patch("/api/accounts/bob+acme", json={"payloads": False})
+    await press(page, "Save")
+    await expect(page.get_by_role("alert")).to_contain_text("has changed")
+    await expect(page.get_by_label("Role")).to_have_value("operator")
+    await check_page(page, "account-stale")
+    assert (await root.get("/api/accounts/bob+acme")).json()["payloads"] is False
+
+    await page.get_by_role("link", name="Audit log").last.click()
+    await expect(page.get_by_role("row", name="change_account").filter(has_text="(deployment)")).to_be_visible()
+    await check_page(page, "audit-tenant")

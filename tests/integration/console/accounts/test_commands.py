@@ -83,7 +83,7 @@ def test_accounts_and_tokens_are_managed_and_audited(rota):
     actions = [entry["action"] for entry in rota.json("accounts", "audit")["entries"]]
     assert actions == ["create_login_link", "revoke_token", "create_token", "change_account", "add_account"]
     shown = rota("accounts", "audit", "--search", "Deploy", "--limit", "1").out
-    assert "revoke_token" in shown and shown.endswith("For older entries, add: --before 4\n")
+    assert "revoke_token" in shown and shown.endswith("For older entries, add: --before 6\n")
 
 
 def test_bad_input_gets_one_line_that_names_the_cause(rota):

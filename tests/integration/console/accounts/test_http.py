@@ -123,17 +123,17 @@ async def test_an_admin_of_a_tenant_sees_nothing_of_other_accounts(site, account
     await accounts.add("globex-user", password=PASSWORD, tenant="globex")
     await (await with_token(site, "globex-user")).delete("/api/tokens/9")
     admin = await site.client(tenant="acme", payloads=False)
-    added = await admin.post("/api/accounts", json={"name": "Acme User", "password": PASSWORD})
-    assert added.json().items() >= {"name": "acme user", "tenant": "acme", "role": "viewer"}.items()
-    for path in ("/accounts", "/accounts/acme user", "/audit", "/api/accounts", "/api/audit"):
+    added = await admin.post("/api/accounts", json={"name": "A User+acme", "password": PASSWORD})
+    assert added.json().items() >= {"name": "a user+acme", "tenant": "acme", "role": "viewer"}.items()
+    for path in ("/accounts", "/accounts/a user+acme", "/audit", "/api/accounts", "/api/audit"):
         text = (await admin.get(path)).text.lower()
-        assert "acme user" in text and "globex" not in text
+        assert "a user+acme" in text and "globex" not in text
     for path in ("/accounts/globex-user", "/api/accounts/globex-user/tokens", "/api/accounts/ops"):
         assert (await admin.get(path)).status_code == 404
     assert (await admin.delete("/api/tokens/1")).status_code == 404
     assert refusal(await admin.get("/api/audit?tenant=globex")) == (403, "tenant")
-    assert refusal(await admin.patch("/api/accounts/acme user", json={"all_tenants": True})) == (403, "tenant")
-    assert refusal(await admin.patch("/api/accounts/acme user", json={"payloads": True})) == (403, "payloads")
+    assert refusal(await admin.patch("/api/accounts/a user+acme", json={"all_tenants": True})) == (403, "tenant")
+    assert refusal(await admin.patch("/api/accounts/a user+acme", json={"payloads": True})) == (403, "payloads")
     assert (await admin.delete("/api/accounts/admin1")).status_code == 409
 
 

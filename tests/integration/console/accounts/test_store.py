@@ -120,7 +120,7 @@ async def test_a_lockout_refuses_the_right_password_until_it_ends(database, acco
         assert not (await accounts.get("ops")).locked_until
         await refusal(logins.with_password("ops", "wrong"))
         assert await logins.with_password("ops", PASSWORD)
-    assert [entry.outcome for entry in await entries(database)][:4] == ["ok", "failed", "locked", "failed"]
+    assert [entry.outcome for entry in await entries(database)][:4] == ["ok", "failed", "refused", "locked"]
 
 
 async def test_correct_logins_at_the_same_time_do_not_lock_their_account(accounts, logins):
@@ -282,7 +282,7 @@ async def test_an_admin_of_a_tenant_manages_only_its_accounts_and_grants_no_more
         own.set_password("reader", PASSWORD),
     ):
         assert (await refusal(call))[0] == 403
-    assert (await own.add("new", role="admin", tenant="acme")).role == "admin"
+    assert (await own.add("new+acme", role="admin", tenant="acme")).role == "admin"
 
 
 @pytest.mark.parametrize("tenant", [None, "acme"])

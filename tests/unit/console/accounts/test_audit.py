@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from rota.console.accounts.audit import clean_details, describe_details, storable
+from rota.console.accounts.audit import clean_details, describe_details, is_refusal_recorded, storable
 
 
 def test_audit_details_lose_secrets_payloads_and_the_credentials_in_urls():
@@ -57,3 +57,7 @@ def test_only_a_text_that_was_cut_gets_an_ellipsis():
 
 def test_a_description_has_words_for_booleans_but_not_for_numbers():
     assert describe_details({"sso": False, "values": [1, True, 0]}) == "sso: no, values: 1 yes 0"
+
+
+def test_a_flood_of_refused_logins_adds_few_entries():
+    assert [*filter(is_refusal_recorded, range(1, 20_000))] == [*range(1, 11), 100, 1000, 10_000]

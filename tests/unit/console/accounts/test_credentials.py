@@ -7,10 +7,12 @@ from hypothesis import strategies as st
 from rota.console.accounts.credentials import (
     api_token,
     check_new_password,
+    check_suffix,
     checked_label,
     checked_name,
     lookup_name,
     normal_password,
+    suffix_of,
 )
 from rota.console.accounts.errors import AccountError
 
@@ -94,3 +96,14 @@ def test_a_tenant_is_never_trimmed_into_another(typed):
 )
 def test_only_a_bearer_token_with_the_prefix_is_an_api_token(header, token):
     assert api_token(header) == token
+
+
+def test_no_name_has_the_suffixes_of_two_tenants():
+    tenants = ["acme", "Acme", "acme ", "a+acme", "acme-ltd", "acme ltd", "acme--ltd", "日本", "x" * 199, "x" * 200]
+    assert suffix_of("acme") == "+acme"
+    for tenant in tenants:
+        name = checked_name(f"bob{suffix_of(tenant)}")
+        check_suffix(name, tenant)
+        for other in set(tenants) - {tenant}:
+            with pytest.raises(AccountError, match="must end with"):
+                check_suffix(name, other)

@@ -1,14 +1,14 @@
 """Writes and reads the audit log."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from rota.console.access import User
-from rota.console.accounts.audit import AuditPage, Entry, clean_details, storable
+from rota.console.accounts.audit import DEPLOYMENT, AuditPage, Entry, TenantEntry, clean_details, storable
 from rota.console.accounts.io.statements import statements
 from rota.console.accounts.records import Identity
-from rota.io.postgres.database import Database
+from rota.io.postgres.database import Connection, Database
 from rota.retention.io.stored import StoredPeriods
 from rota.retention.periods import given_s, wish
 
@@ -54,6 +54,12 @@ class AuditLog:
             keep_s=None if self._periods is None else await self._periods.keep_s(SETTING),
             prune_max=PRUNE_BATCH,
         )
+
+    async def record_for_tenants(self, entries: Iterable[TenantEntry], *, conn: Connection | None = None) -> None:
+        """Adds entries that only their tenants' logs show. The deployment's log has its own, which name the actor."""
+        for entry in entries:
+            details = json.dumps(clean_details(entry.details))
+            await self._sql.fetch("record_copy.sql", DEPLOYMENT, entry.tenant, entry.action, details, conn=conn)
 
     async def read(self, *, tenant: str | None, search: str = "", before: int | None = None, limit: int) -> AuditPage:
         """Returns the newest entries whose IDs are below `before`.

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from rota.console.access import Role, User
 from rota.console.accounts import credentials
-from rota.console.accounts.audit import OK
+from rota.console.accounts.audit import OK, is_refusal_recorded
 from rota.console.accounts.errors import AccountError
 from rota.console.accounts.io import passwords
 from rota.console.accounts.io.audit import AuditLog
@@ -101,6 +101,7 @@ class Logins:
         async with passwords.hasher() as hasher:
             reserved = await self._sql.fetch("reserve_attempt.sql", key, *limits, credentials.lookup_name(name))
             if not reserved:
+                await self._record_refusal(name, key)
                 raise AccountError(
                     f"Too many failed logins for this name. Wait up to {duration(self._settings.console_lockout_s)}, "
                     "or ask an admin to unlock it.",
@@ -117,6 +118,14 @@ class Logins:
         await self._record(UNKNOWN if account is None else account.user, "login", outcome, {"method": "password"})
         await self._sessions.prune()
         raise AccountError("The name or the password is wrong.", status=HTTPStatus.UNAUTHORIZED)
+
+    async def _record_refusal(self, name: str, key: bytes) -> None:
+        """Records only some of a lockout's refusals, because they cost the sender nothing and could fill the log."""
+        for row in await self._sql.fetch("count_refusal.sql", key):
+            if is_refusal_recorded(row["refusals"]):
+                account = await self._accounts.find(name)
+                details = {"method": "password", "refusals": row["refusals"]}
+                await self._record(UNKNOWN if account is None else account.user, "login", "refused", details)
 
     async def _open(self, account: Account, method: str, *, password_hash: str | None = None) -> str:
         secret = await self._sessions.open(account, password_hash=password_hash)

@@ -3,7 +3,7 @@
 import builtins
 import contextlib
 import dataclasses
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Sequence
 from http import HTTPStatus
 
 import asyncpg
@@ -14,6 +14,8 @@ from rota.console.accounts.errors import AccountError
 from rota.console.accounts.io.statements import account_of, statements
 from rota.console.accounts.records import Account
 from rota.io.postgres.database import Connection, Database
+lazy from rota.console.accounts.audit import TenantEntry, entries_about, entries_of_change
+lazy from rota.console.accounts.io.audit import AuditLog
 lazy from rota.console.accounts.io.passwords import hash_password
 
 UNCHANGED = sentinel("UNCHANGED")
@@ -27,12 +29,15 @@ class Accounts:
         database: The database.
         by: The admin who acts. A tenant's admin finds only that tenant's accounts, no admin grants more than their
             own rights, and the last admin stays. None, as for the command line, has none of these limits.
+        by_command: The command line acts. Its changes go into the log of the account's tenant, like those of an admin
+            of the deployment.
     """
 
-    def __init__(self, database: Database, *, by: User | None = None) -> None:
+    def __init__(self, database: Database, *, by: User | None = None, by_command: bool = False) -> None:
         self._sql = statements(database)
         self._by = by
         self._tenant = None if by is None else by.tenant
+        self._is_deployment = by_command or (by is not None and by.tenant is None)
 
     async def add(
         self,
@@ -50,6 +55,8 @@ class Accounts:
         subject = _label(sso_subject, "sso_subject")
         if self._by is not None:
             rights.check_grant(self._by, user)
+        if self._tenant is not None:
+            credentials.check_suffix(user.name, self._tenant)
         password_hash = None
         if password is not None:
             credentials.check_new_password(password, name=user.name)
@@ -69,7 +76,9 @@ class Accounts:
             if not added:
                 raise _taken(user.name)
             await self._sql.fetch("clear_failures.sql", credentials.digest(user.name), conn=conn)
-        return await self.get(user.name)
+            (account,) = map(account_of, await self._sql.fetch("account.sql", user.name, conn=conn))
+            await self.record_for_tenants(entries_of_change(None, account), conn=conn)
+        return account
 
     async def check_free(self, name: str) -> None:
         """Checks that a name is valid and not taken."""
@@ -101,14 +110,17 @@ class Accounts:
         payloads: bool | None = None,
         sso: bool | None = None,
         sso_subject: str | None = None,
+        check: Callable[[Account], None] = lambda _: None,
     ) -> Account:
         """Changes the given properties of an account. The tenant None is the whole deployment.
 
         Turning single sign-on off forgets the subject. That, and changing the subject, ends the account's sessions.
+        `check` gets the locked account, and may raise an error to refuse the change.
         """
         subject = _label(sso_subject, "sso_subject")
         async with self._transaction() as conn:
             before, admins = await self._lock(name, conn)
+            check(before)
             if sso is None:
                 sso = before.sso or subject is not None
             after = dataclasses.replace(
@@ -135,20 +147,33 @@ class Accounts:
             )
             if before.sso and login_changes:
                 await self._sql.fetch("end_sessions.sql", after.id, None, conn=conn)
+            await self.record_for_tenants(entries_of_change(before, after), conn=conn)
         return after
 
-    async def set_password(self, name: str, password: str, *, keep_session: str | None = None) -> Account:
-        """Sets an account's password, unlocks it, and ends its sessions except the one whose secret is given."""
+    async def set_password(
+        self,
+        name: str,
+        password: str,
+        *,
+        keep_session: str | None = None,
+        check: Callable[[Account], None] = lambda _: None,
+    ) -> Account:
+        """Sets an account's password, unlocks it, and ends its sessions except the one whose secret is given.
+
+        `check` is as for `change`.
+        """
         credentials.check_new_password(password, name=credentials.normal_name(name))
         password_hash = await hash_password(password)
         async with self._transaction() as conn:
             account, _ = await self._lock(name, conn)
+            check(account)
             if self._by is not None:
                 rights.check_takeover(self._by, account)
             kept = None if keep_session is None else credentials.digest(keep_session)
             await self._sql.fetch("set_password.sql", account.id, password_hash, conn=conn)
             await self._sql.fetch("end_sessions.sql", account.id, kept, conn=conn)
             await self._sql.fetch("clear_failures.sql", credentials.digest(account.name), conn=conn)
+            await self.record_for_tenants(entries_about(account, "set_password"), conn=conn)
         return dataclasses.replace(account, has_password=True, locked_until=None)
 
     async def remove(self, name: str) -> Account:
@@ -158,13 +183,21 @@ class Accounts:
             if self._by is not None:
                 rights.check_admin_remains(self._by, account, None, admins)
             await self._sql.fetch("remove_account.sql", account.id, conn=conn)
+            await self.record_for_tenants(entries_of_change(account, None), conn=conn)
         return account
 
     async def unlock(self, name: str) -> Account:
         """Forgets an account's failed logins, which ends its lockout."""
         account = await self.get(name)
-        await self._sql.fetch("clear_failures.sql", credentials.digest(account.name))
+        async with self._transaction() as conn:
+            await self._sql.fetch("clear_failures.sql", credentials.digest(account.name), conn=conn)
+            await self.record_for_tenants(entries_about(account, "unlock_account"), conn=conn)
         return dataclasses.replace(account, locked_until=None)
+
+    async def record_for_tenants(self, entries: Sequence[TenantEntry], *, conn: Connection | None = None) -> None:
+        """Records a change by the deployment in the tenants' logs. They already have the actions of their own users."""
+        if self._is_deployment:
+            await AuditLog(self._sql.database).record_for_tenants(entries, conn=conn)
 
     def _manages(self, account: Account) -> bool:
         return self._tenant in (None, account.tenant)

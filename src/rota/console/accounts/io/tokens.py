@@ -13,6 +13,7 @@ from rota.console.accounts.io.statements import statements, token_of
 from rota.console.accounts.io.store import Accounts
 from rota.console.accounts.records import Identity, Token
 from rota.io.postgres.database import Database
+lazy from rota.console.accounts.audit import entries_about
 
 TOKENS_MAX: Final = 100
 """The most tokens of one account, so that they fit on one page."""
@@ -26,10 +27,12 @@ class Tokens:
         database: The database.
         by: The user who acts, and who may list and revoke their own tokens or, as an admin, those of the accounts
             that they manage. None, as for the command line, may list and revoke all.
+        by_command: As for `Accounts`.
     """
 
-    def __init__(self, database: Database, *, by: User | None = None) -> None:
+    def __init__(self, database: Database, *, by: User | None = None, by_command: bool = False) -> None:
         self._sql = statements(database)
+        self._accounts = Accounts(database, by=by, by_command=by_command)
         self._by = by
 
     async def create(
@@ -73,7 +76,9 @@ class Tokens:
             raise AccountError(
                 f"An account can have at most {TOKENS_MAX} tokens. Revoke one first.", status=HTTPStatus.CONFLICT
             )
-        return token_of(rows[0]), secret
+        token = token_of(rows[0])
+        await self._record_for_tenant("create_token", token)
+        return token, secret
 
     async def revoke(self, token_id: int) -> Token:
         """Deletes a token, and returns it."""
@@ -84,7 +89,13 @@ class Tokens:
             rows = await self._sql.fetch("revoke_token.sql", token_id, by.name, None, by.tenant)
         if not rows:
             raise AccountError(f"There is no token with the ID {token_id}.", status=HTTPStatus.NOT_FOUND, field="id")
-        return token_of(rows[0])
+        token = token_of(rows[0])
+        await self._record_for_tenant("revoke_token", token)
+        return token
+
+    async def _record_for_tenant(self, action: str, token: Token) -> None:
+        if account := await self._accounts.find(token.account):
+            await self._accounts.record_for_tenants(entries_about(account, action, id=token.id))
 
     async def list(self, account_name: str | None = None) -> builtins.list[Token]:
         """Returns the tokens of an account, or of all accounts, newest first."""

@@ -1,6 +1,6 @@
 -- Lists entries of the audit log, newest first. A search looks at a bounded number of entries.
--- Parameters: $1 tenant text or null (all), $2 before this id bigint, $3 search text, $4 limit integer,
---   $5 most entries to look at integer.
+-- Parameters: $1 tenant text or null (all, without the tenants' copies), $2 before this id bigint, $3 search text,
+--   $4 limit integer, $5 most entries to look at integer.
 -- Rows: the fields of Entry, matches, is_last. The last entry within the bound is returned even if it does not match, so
 --   that the caller can continue from it.
 -- Locks: none.
@@ -12,7 +12,8 @@ FROM (
            strpos(lower(concat_ws(' ', r.actor, r.token, r.tenant, r.action, r.outcome, r.address, r.details)),
                   lower($3)) > 0 AS matches
     FROM (
-        (SELECT * FROM :"schema".console_audit WHERE $1::text IS NULL AND id < $2 ORDER BY id DESC LIMIT $5::integer)
+        (SELECT * FROM :"schema".console_audit WHERE $1::text IS NULL AND id < $2 AND NOT is_copy
+         ORDER BY id DESC LIMIT $5::integer)
         UNION ALL
         -- This is tenant = $1 AND id < $2, written so that the plan cannot filter the whole primary key instead.
         (SELECT * FROM :"schema".console_audit WHERE tenant >= $1 AND (tenant, id) < ($1, $2)

@@ -10,6 +10,6 @@ VALUES ($1, 1, $2::integer <= 1, now() + make_interval(secs => $3))
 ON CONFLICT (name_hash) DO UPDATE
 SET failures = CASE WHEN f.expires_at > now() THEN f.failures + 1 ELSE 1 END,
     locked = CASE WHEN f.expires_at > now() THEN f.failures + 1 ELSE 1 END >= $2,
-    expires_at = excluded.expires_at
+    expires_at = excluded.expires_at, refusals = 0
 WHERE NOT f.locked OR f.expires_at <= now()
 RETURNING f.locked, (SELECT a.password_hash FROM :"schema".console_accounts AS a WHERE a.name = $4) AS password_hash

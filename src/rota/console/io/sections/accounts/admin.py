@@ -1,12 +1,13 @@
 """The Accounts pages, on which admins manage the accounts of their tenant or of the deployment."""
 
+from collections.abc import Callable
 from typing import Annotated, Final
 from urllib.parse import quote
 
 from msgspec import Meta, Struct
 
 from rota.console.access import Role
-from rota.console.accounts.credentials import LABEL_LENGTH_MAX, NAME_LENGTH_MAX, PASSWORD_LENGTH_MIN
+from rota.console.accounts.credentials import LABEL_LENGTH_MAX, NAME_LENGTH_MAX, PASSWORD_LENGTH_MIN, suffix_of
 from rota.console.accounts.io.store import UNCHANGED, Accounts
 from rota.console.accounts.io.tokens import Tokens
 from rota.console.accounts.records import Account, Token
@@ -14,6 +15,7 @@ from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.parameters import ExactName, Params, Verbatim
 from rota.console.problems import Problem
+from rota.console.stale_forms import Seen, check_seen, fingerprint
 from rota.console.views import Page, Redirect
 
 section = Section("Accounts", needs_own_login=True)
@@ -64,12 +66,14 @@ class AccountChange(AccountRef, frozen=True):
     payloads: bool | None = None
     sso: bool | None = None
     sso_subject: Subject | None = None
+    seen: Seen | None = None
 
 
 class NewPassword(AccountRef, frozen=True):
     """An account's new password."""
 
     password: Verbatim
+    seen: Seen | None = None
 
 
 @section.operation("GET", "/accounts", role=Role.ADMIN)
@@ -94,7 +98,10 @@ async def list_account_tokens(call: Call, params: AccountRef) -> list[Token]:
 
 @section.operation("POST", "/accounts", role=Role.ADMIN)
 async def add_account(call: Call, params: NewAccount) -> Account:
-    """Add an account. You can grant only rights that you have."""
+    """Add an account. You can grant only rights that you have.
+
+    If you belong to a tenant, the name must end with the tenant's suffix, as in `alice+acme`.
+    """
     if params.password is None and not params.sso and params.sso_subject is None:
         raise Problem(400, "Give the account a password, or turn on single sign-on.", field="password")
     return await _accounts(call).add(
@@ -126,6 +133,7 @@ async def change_account(call: Call, params: AccountChange) -> Account:
         payloads=params.payloads,
         sso=params.sso,
         sso_subject=params.sso_subject,
+        check=_unchanged(params.seen),
     )
 
 
@@ -137,7 +145,7 @@ def _changed(params: AccountChange, account: Account) -> Redirect:
 @section.operation("POST", "/accounts/{name}/password", role=Role.ADMIN)
 async def set_password(call: Call, params: NewPassword) -> Account:
     """Set an account's password, unlock it and end its sessions."""
-    return await _accounts(call).set_password(params.name, params.password)
+    return await _accounts(call).set_password(params.name, params.password, check=_unchanged(params.seen))
 
 
 @section.form(set_password)
@@ -170,19 +178,30 @@ def _removed(params: AccountRef, account: Account) -> Redirect:
 @section.page("/accounts", role=Role.ADMIN)
 async def accounts_page(call: Call, params: AccountFilter) -> Page:
     """Lists the accounts, with a form to add one."""
-    values = {"found": await list_accounts(call, params), "filter": params, **_form_values(call)}
+    suffix = call.user.tenant and suffix_of(call.user.tenant)
+    values = {"found": await list_accounts(call, params), "filter": params, "suffix": suffix, **_form_values(call)}
     return Page("accounts/list.html", values)
 
 
 @section.page("/accounts/{name}", role=Role.ADMIN)
 async def account_page(call: Call, params: AccountRef) -> Page:
     """Shows one account, with the forms that change it."""
-    values = {"account": await get_account(call, params), "tokens": await list_account_tokens(call, params)}
+    account, tokens = await get_account(call, params), await list_account_tokens(call, params)
+    values = {"account": account, "seen": fingerprint(_facts(account)), "tokens": tokens}
     return Page("accounts/account.html", {**values, **_form_values(call)})
 
 
 def _accounts(call: Call) -> Accounts:
     return Accounts(call.database, by=call.user)
+
+
+def _facts(account: Account) -> object:
+    """The ID tells an account from a later one with its name."""
+    return account.id, account.role, account.tenant, account.payloads, account.sso, account.sso_subject
+
+
+def _unchanged(seen: str | None) -> Callable[[Account], None]:
+    return lambda account: check_seen(seen, _facts(account), subject="This account")
 
 
 def _form_values(call: Call) -> dict[str, object]:

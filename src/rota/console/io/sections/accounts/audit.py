@@ -44,7 +44,7 @@ class AuditFilter(Params, frozen=True):
 
 @section.operation("GET", "/audit", role=Role.ADMIN)
 async def list_audit_entries(call: Call, params: AuditFilter) -> AuditPage:
-    """List logins and actions, newest first. A tenant's admin gets only those of that tenant's users.
+    """List logins and actions, newest first. A tenant's admin gets only those of that tenant's users and accounts.
 
     A search looks at a limited number of entries, so its page may be short or empty and still have a `next`.
     """
