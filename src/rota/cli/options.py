@@ -17,6 +17,7 @@ lazy from rota import settings as settings_module
 lazy from rota.app import App
 lazy from rota.cli import celery_flags, django_project
 lazy from rota.contrib import celery_app
+lazy from rota.formats.typed_names import is_blank
 lazy from rota.io import preload
 lazy from rota.io.importing import import_app
 lazy from rota.settings import Settings
@@ -51,6 +52,11 @@ def duration_option(name: str, *, help: str, low: float = 0, high: float = inf, 
     return Option(name, type=parse, help=help, metavar="TIME")
 
 
+def name_option(name: str, *, help: str, metavar: str) -> Any:
+    """Declares an option that gives something an exact name, such as a job its tenant. It refuses a blank one."""
+    return filter_option(name, help=help, metavar=metavar, changes=True)
+
+
 def filter_option(name: str, *, help: str, metavar: str, changes: bool = False) -> Any:
     """Declares an option that selects by an exact name.
 
@@ -58,7 +64,7 @@ def filter_option(name: str, *, help: str, metavar: str, changes: bool = False) 
     """
 
     def parse(text: str) -> str:
-        if changes and not text.strip():
+        if changes and is_blank(text):
             raise click.BadParameter("it is empty. Give a name, or leave the option out.")
         check_text(name, text)
         return text

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from rota.errors import PairingError
+from rota.formats.typed_names import is_blank
 
 LETTERS: Final = "ABCDEFGHJKMNPQRSTVWXYZ23456789"
 """30 letters and digits, without I, L, O, U, 0 and 1."""
@@ -64,7 +65,7 @@ def check_name(what: str, text: str) -> None:
     Raises:
         PairingError: With code `bad_name`.
     """
-    if not text.strip() or len(text) > NAME_MAX or not text.isprintable():
+    if is_blank(text) or len(text) > NAME_MAX or not text.isprintable():
         raise PairingError(f"Invalid {what} {text[:50]!r}: use 1 to {NAME_MAX} printable characters.", code="bad_name")
 
 

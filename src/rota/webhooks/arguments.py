@@ -12,6 +12,7 @@ import msgspec
 
 from rota.errors import PayloadError, WebhookError
 from rota.formats import exact_json
+from rota.formats.typed_names import is_blank
 from rota.queue.arguments.validation import is_number
 from rota.queue.new_job import NO_TENANT, TENANT_MAX
 from rota.queue.payloads.codec import check_size, check_text, encode
@@ -127,7 +128,7 @@ def tenant(value: object) -> str | None:
     """Returns a tenant unchanged, as `enqueue` stores it. A blank one is refused, because None means all tenants."""
     if value is None or value is NO_TENANT:
         return None
-    if not text("tenant", value, length_max=TENANT_MAX) or len(name := str(to_builtin(value))) > TENANT_MAX:
+    if is_blank(text("tenant", value, length_max=TENANT_MAX)) or len(name := str(to_builtin(value))) > TENANT_MAX:
         raise _invalid("tenant", value, f"use 1 to {TENANT_MAX} characters, or None")
     return name
 

@@ -12,7 +12,7 @@ from rota.app import App
 from rota.cli import database_option
 from rota.cli.commands import Group
 from rota.cli.messages import warn
-from rota.cli.options import Dsn, Json, Schema, duration_option, program_name
+from rota.cli.options import Dsn, Json, Schema, duration_option, name_option, program_name
 from rota.cli.parameters import Argument, Option
 from rota.cli.queue import code_schedules
 from rota.cli.queue.pause import with_app
@@ -38,7 +38,7 @@ _IN_CODE: Final = {
 
 app = Group(help="Manage schedules: those in the code (@app.every, @app.cron), and those stored in the database.")
 Name = Annotated[str, Argument(help="The schedule's name.", metavar="NAME")]
-Tenant = Annotated[str | None, Option("--tenant", help="The schedule's tenant.", metavar="T")]
+Tenant = Annotated[str | None, name_option("--tenant", help="The schedule's tenant.", metavar="T")]
 InCode = Annotated[
     bool, Option("--in-code", help="Only schedules in the code. Without it, --json covers only stored ones.")
 ]
