@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from rota.console.models.runner_jobs import RunnerJobCredits, job_credits
 from rota.runners.gateway.api import RunnerBody
+from rota.runners.gateway.runner_url import public_name
 from rota.runners.messages import Capabilities
 from rota.runners.monitor.containers import ContainerSupport, connected_support, stored_support
 from rota.runners.monitor.executions import CreditsRow, ExecutionJob
@@ -127,12 +128,16 @@ class RunnerEventPage(Struct, frozen=True):
 
 
 class PairingCode(Struct, frozen=True):
-    """A one-time code, and the command that uses it on the device. The code cannot be retrieved again."""
+    """A one-time code, and the command that uses it on the device. The code cannot be retrieved again.
+
+    Unless `gateway_known`, the command assumes a TLS proxy on port 443, or has the placeholder `GATEWAY`.
+    """
 
     code: str
     tenant: str
     valid_s: float
     command: str
+    gateway_known: bool
 
 
 def runner_list(
@@ -183,10 +188,10 @@ def event_page(rows: Sequence[AuditRow], *, limit: int) -> RunnerEventPage:
     return RunnerEventPage(events, next=rows[limit - 1].id if len(rows) > limit else None)
 
 
-def pair_command(code: str, settings: Settings) -> str:
-    """Returns the command that pairs a device, with a placeholder if the gateway's public address is not set."""
-    host = (settings.gateway_names or "").partition(",")[0].strip() or "GATEWAY"
-    return shlex.join(["rota", "runner", "pair", code, "--gateway", settings.runner_gateway or f"wss://{host}"])
+def pair_command(code: str, url: str | None, settings: Settings) -> str:
+    """Returns the command that pairs a device. Without the gateway's URL, it has the public name or a placeholder."""
+    url = url or f"wss://{public_name(settings) or 'GATEWAY'}"
+    return shlex.join(["rota", "runner", "pair", code, "--gateway", url])
 
 
 def _device_info(device: Device, runner: RunnerBody | None, *, all_answered: bool) -> RunnerInfo:

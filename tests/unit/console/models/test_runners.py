@@ -112,12 +112,12 @@ def test_a_page_of_events_has_a_cursor_only_if_another_row_follows(ids, followin
 
 
 @pytest.mark.parametrize(
-    ("settings", "address"),
+    ("url", "names", "address"),
     [
-        ({}, "wss://GATEWAY"),
-        ({"gateway_names": " a.example , b.example"}, "wss://a.example"),
-        ({"gateway_names": "a.example", "runner_gateway": "wss://[::1]:8443"}, "'wss://[::1]:8443'"),
+        (None, None, "wss://GATEWAY"),
+        (None, " a.example , b.example", "wss://a.example"),
+        ("wss://[::1]:8443", "a.example", "'wss://[::1]:8443'"),
     ],
 )
-def test_the_pairing_command_has_the_best_known_address_quoted_for_a_shell(settings, address):
-    assert pair_command("AB-12", Settings(**settings)) == f"rota runner pair AB-12 --gateway {address}"
+def test_the_pairing_command_has_the_best_known_address_quoted_for_a_shell(url, names, address):
+    assert pair_command("AB-12", url, Settings(gateway_names=names)) == f"rota runner pair AB-12 --gateway {address}"

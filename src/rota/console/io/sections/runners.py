@@ -3,6 +3,7 @@
 A runner's organisation is its tenant. To a tenant's user, another tenant's device does not exist.
 """
 
+from functools import partial
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
@@ -23,6 +24,7 @@ from rota.console.models.runners import (
 )
 from rota.console.parameters import ExactName, Name, Params
 from rota.console.problems import Problem, invalid
+from rota.console.stale_forms import Seen, check_seen, fingerprint
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import PairingError
 from rota.runners import pairing
@@ -46,6 +48,7 @@ class DeviceName(DeviceRef, frozen=True):
     """A device's new name."""
 
     name: Name
+    seen: Seen | None = None
 
 
 class NewPairingCode(Params, frozen=True):
@@ -132,7 +135,9 @@ async def create_pairing_code(call: Call, params: NewPairingCode) -> PairingCode
         raise Problem(400, "Give the tenant whose jobs the device will run.", field="tenant")
     _check_names(tenant=tenant, name=params.name)
     code = str(await Devices(call.database).new_code(tenant, params.name, valid_s=params.valid_s))
-    return PairingCode(code, tenant, params.valid_s, pair_command(code, call.app.settings))
+    url = call.app.settings.runner_gateway or await _status(call).runner_url()
+    command = pair_command(code, url, call.app.settings)
+    return PairingCode(code, tenant, params.valid_s, command, gateway_known=url is not None)
 
 
 @section.form(create_pairing_code)
@@ -145,7 +150,8 @@ async def rename_device(call: Call, params: DeviceName) -> RunnerInfo:
     """Rename a device."""
     _check_names(name=params.name)
     await _device(call, params.id)
-    await Devices(call.database).rename(params.id, params.name)
+    check = partial(check_seen, params.seen, subject="This device")
+    await Devices(call.database).rename(params.id, params.name, check=check)
     return await get_device(call, params)
 
 
@@ -199,7 +205,8 @@ async def runners_page(call: Call, params: Params) -> Page:
 @section.page("/runners/devices/{id}")
 async def device_page(call: Call, params: DeviceRef) -> Page:
     """Shows one device."""
-    return Page("runners/device.html", {"device": await get_device(call, params)}, live_s=LIVE_S)
+    device = await get_device(call, params)
+    return Page("runners/device.html", {"device": device, "seen": fingerprint(device.name)}, live_s=LIVE_S)
 
 
 @section.page("/runners/pair", role=Role.ADMIN, payloads=True)

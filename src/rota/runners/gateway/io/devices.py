@@ -4,7 +4,7 @@ Secrets are stored as hashes and public keys as they are. `now` overrides the da
 """
 
 import secrets
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 from uuid import uuid4
@@ -83,15 +83,20 @@ class Devices(GatewayTables):
         texts = [msgspec.json.encode(capabilities[device_id]).decode() for device_id in ids]
         await self._fetch("see_devices.sql", ids, texts, now)
 
-    async def rename(self, device_id: str, name: str, *, now: datetime | None = None) -> None:
-        """Renames a device.
+    async def rename(
+        self, device_id: str, name: str, *, check: Callable[[str], None] = lambda _: None, now: datetime | None = None
+    ) -> None:
+        """Renames a device. `check` gets the name of the locked device, and may raise an error to keep it.
 
         Raises:
             DeviceNotFound: The device is unknown.
             PairingError: The name is invalid.
         """
         pairing.check_name("device name", name)
-        self._require_device(await self._fetch("rename_device.sql", device_id, name, now), device_id)
+        async with self.database.transaction() as conn:
+            for row in await self._fetch("lock_device.sql", device_id, conn=conn):
+                check(row["name"])
+            self._require_device(await self._fetch("rename_device.sql", device_id, name, now, conn=conn), device_id)
 
     async def rotate_key(
         self,

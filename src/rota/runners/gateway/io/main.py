@@ -43,6 +43,7 @@ from rota.runners.gateway.io.server import GatewayServer
 from rota.runners.gateway.io.store import RunnerStore
 from rota.runners.gateway.io.usage import RECORDED_MAX, UsageRecorder
 from rota.runners.gateway.io.waiters import Waiters
+from rota.runners.gateway.runner_url import runner_url
 from rota.runners.gateway.usage import rates_of
 from rota.runners.journal.io.from_settings import journal_store_of
 from rota.runners.journal.io.sweep import JournalSweeper
@@ -187,6 +188,7 @@ class Replica:
         await server.start()
         self._server = server
         self._address = (settings.gateway_address or server.serving.address).rstrip("/")
+        self._runner_url = runner_url(settings, port=server.serving.port)
         self._not_listening = asyncio.Event()
         self._not_listening.set()
         self._poll_now, self._check_revoked_now = asyncio.Event(), asyncio.Event()
@@ -365,7 +367,7 @@ class Replica:
 
     async def _reap(self) -> None:
         store = self.driver.store
-        await store.register_gateway(self._rules.instance, self._address)
+        await store.register_gateway(self._rules.instance, self._address, runner_url=self._runner_url)
         await self.driver.repair_listing()
         done = await store.reap()
         for job_id, state in done.items():

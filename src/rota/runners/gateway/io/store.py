@@ -345,9 +345,11 @@ class RunnerStore(LeaseStore):
         """Counts the queued jobs, grouped by their requirements."""
         return [QueuedGroup(**dict(row)) for row in await self._fetch("demand.sql", DEMAND_MAX)]
 
-    async def register_gateway(self, instance: str, address: str, *, now: datetime | None = None) -> None:
-        """Records that this replica is alive, and the address at which other replicas reach it."""
-        await self._fetch("see_gateway.sql", instance, address, now)
+    async def register_gateway(
+        self, instance: str, address: str, *, runner_url: str | None = None, now: datetime | None = None
+    ) -> None:
+        """Records that this replica is alive, and where other replicas and runners reach it."""
+        await self._fetch("see_gateway.sql", instance, address, now, runner_url)
 
     async def announce(self, runners: Sequence[tuple[str, int | None]], *, instance: str) -> list[int]:
         """Notifies all replicas that these runners are connected to `instance`.

@@ -87,6 +87,11 @@ class RunnerStatus(GatewayTables):
                         return explain_wait(explanation, row, session, facts, is_own=is_own)
         return explanation
 
+    async def runner_url(self) -> str | None:
+        """Returns the URL at which runners reach a live gateway, if one has stored it."""
+        rows = await self._fetch("runner_url.sql", LIVE_S)
+        return str(rows[0]["runner_url"]) if rows else None
+
     async def health(self, *, now: datetime | None = None) -> RunnerHealth:
         """Returns the state of the gateways and runner jobs."""
         (row,) = await self._fetch("runner_health.sql", LIVE_S, now)
