@@ -49,7 +49,7 @@ CREATE TABLE :"schema".webhook_emitted_events (
 CREATE INDEX webhook_emitted_events_alerts ON :"schema".webhook_emitted_events (alert_key, created_at) WHERE alert_key IS NOT NULL;
 CREATE INDEX webhook_emitted_events_type ON :"schema".webhook_emitted_events (lower(type COLLATE "C"), id, tenant);
 
--- One row for each event and target. It outlives its job, and a replay gives it a new one.
+-- One row for each event and target. It outlives its job, and a replay retries that job or adds a new one.
 CREATE TABLE :"schema".webhook_event_deliveries (
     id                  uuid        NOT NULL,
     target_id           uuid        NOT NULL,
