@@ -15,7 +15,7 @@ from msgspec import structs
 
 from rota.app import App
 from rota.cli import database_option
-from rota.cli.options import Dsn, Json, Schema, duration_option, load_app, program_name, read_settings
+from rota.cli.options import Dsn, Json, Schema, duration_option, load_app, name_option, program_name, read_settings
 from rota.cli.parameters import Argument, Option
 from rota.cli.queue import job_flags, job_ids, json_input
 from rota.cli.queue.job_builder import JobBuilder
@@ -66,7 +66,7 @@ def add(  # noqa: PLR0917 - the options of a command
         datetime | None, job_flags.time_option("--run-after", help="Start at this time: 2030-01-31T14:00Z.")
     ] = None,
     delay_s: Annotated[float | None, duration_option("--delay", help="Start after this time: 90s, 15m, 2h.")] = None,
-    tenant: Annotated[str | None, Option("--tenant", help="The job's tenant.", metavar="T")] = None,
+    tenant: Annotated[str | None, name_option("--tenant", help="The job's tenant.", metavar="T")] = None,
     dedupe_key: Annotated[
         str | None,
         Option("--key", help="Add no job while one with this key is queued or running.", metavar="KEY"),

@@ -14,6 +14,7 @@ from rota.io.postgres.database import Connection, Database, statement
 from rota.io.postgres.statements import Statements
 from rota.queue.client.io import joining
 from rota.queue.client.io.backend import Backend
+from rota.queue.job import RetryOutcome
 from rota.queue.monitor.overview import EVERYTHING, Viewer
 from rota.queue.new_job import NO_TENANT
 from rota.queue.recorded_calls import Emit, Reply, Request
@@ -34,6 +35,8 @@ from rota.webhooks.records import (
 from rota.worker.io.execution.current import tenant_or_inherited
 lazy from rota.queue.client.io import adapters
 lazy from rota.queue.client.io.named_backend import NamedBackend
+lazy from rota.queue.io.retries import retry_jobs
+lazy from rota.queue.io.statements import queue_statements
 lazy from rota.queue.monitor.webhook_health import COUNT_MAX
 lazy from rota.webhooks.addresses import AddressRule
 
@@ -150,6 +153,11 @@ class Webhooks:
             return _reply(await self._fetch("emit.sql", *event))
         schema = self._settings().schema
         return _reply(await adapters.fetch_on(conn, statement(SQL, "emit.sql", schema), event, schema=schema))
+
+    async def _emit_within(self, tenant: str, type: str, data: Any) -> Emitted:
+        """Emits an event of a tenant's user. The deployment's targets must not get it: they trust what is signed."""
+        event = arguments.event(type, data, tenant)
+        return _emitted(_reply(await self._of_tenant(tenant)._fetch("emit_within_tenant.sql", *event)))
 
     def _emit_on_sync(self, event: EventArguments, conn: Any) -> Reply:
         schema = self._settings().schema
@@ -454,7 +462,7 @@ class Webhooks:
         """Sends a delivery again, with a new set of tries. A pending one becomes due now. The target must be on."""
         found = await self.delivery(delivery, viewer=viewer)
         await self._enabled(found.target_id, viewer)
-        await self._fetch("replay.sql", [found.id])
+        await self._replay([found.id])
         await self._fetch("probe_now.sql", found.target_id)
         return await self.delivery(found.id, viewer=viewer)
 
@@ -489,12 +497,23 @@ class Webhooks:
         for one_state in states:
             after = first
             while rows := await self._fetch("replayable.sql", found.id, one_state, after, last, REPLAY_CHUNK):
-                replayed += (await self._fetch("replay.sql", [row["id"] for row in rows]))[0]["count"]
+                replayed += await self._replay([row["id"] for row in rows])
                 after = rows[-1]["id"]
                 if progress is not None:
                     progress(replayed)
         await self._fetch("probe_now.sql", found.id)
         return replayed
+
+    async def _replay(self, ids: Sequence[UUID]) -> int:
+        """Replays deliveries, and returns their number. A failed job is retried, so that it does not stay failed."""
+        database = await self._database()
+        async with database.transaction() as conn:
+            if failed := [row["job_id"] for row in await self._fetch("failed_jobs.sql", ids, conn=conn)]:
+                plans = await retry_jobs(partial(queue_statements(database).fetch, conn=conn), failed)
+                retried = [plan.id for plan in plans.values() if plan.outcome is RetryOutcome.QUEUED]
+                await self._fetch("reopen_deliveries.sql", ids, retried, conn=conn)
+            (row,) = await self._fetch("replay.sql", ids, conn=conn)
+        return int(row["count"])
 
     async def _enabled(self, target: TargetId, viewer: Viewer) -> Target:
         found = await self.get(target, viewer=viewer)

@@ -135,8 +135,15 @@ async def send_webhook_test(call: Call, params: WebhookRef) -> WebhookTest:
 
 @section.operation("POST", "/webhooks/events", role=Role.OPERATOR)
 async def emit_webhook_event(call: Call, params: EventToEmit) -> Emitted:
-    """Emit an event to the webhook targets that subscribe to its type."""
-    emitted = await call.app.webhooks.emit(params.type, params.data, tenant=_own_tenant(call, params.tenant))
+    """Emit an event to the webhook targets that subscribe to its type.
+
+    The event of a tenant's user goes only to that tenant's targets.
+    """
+    tenant = _own_tenant(call, params.tenant)
+    if call.user.tenant is None:
+        emitted = await call.app.webhooks.emit(params.type, params.data, tenant=tenant)
+    else:
+        emitted = await call.app.webhooks._emit_within(call.user.tenant, params.type, params.data)
     call.audit["id"] = str(emitted.id)
     return emitted
 
