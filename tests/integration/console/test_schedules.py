@@ -52,6 +52,15 @@ async def test_an_edit_keeps_the_values_that_the_user_cannot_see(app, site):
     assert (stored.payload, stored.metadata, stored.priority) == ({"user_id": 8, "token": "t0p"}, {"by": "ann"}, 3)
 
 
+async def test_run_now_names_the_pause_that_holds_the_run(app, site):
+    await app.schedules.set("daily", "digest", {"user_id": 7}, every_s=60, tenant="acme")
+    await app.pause(tenant="acme")
+    client = await site.client("operator", tenant="acme")
+    await client.submit("run_schedule", name="daily")
+    notice = 'notice warning">daily is queued, but does not start during the pause of the tenant acme.'
+    assert notice in (await client.get("/periodic/schedules")).text
+
+
 @pytest.mark.ci
 async def test_the_pages_add_pause_and_edit_a_schedule(app, site):
     await app.schedules.set(MARKUP, "sync", cron="0 8 * * mon-fri", tz="Europe/Berlin", tenant="acme")

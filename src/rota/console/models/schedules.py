@@ -11,6 +11,7 @@ from rota.model.stored_options import with_fields
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS
 from rota.queue.job import State
 from rota.queue.monitor.passes import schedule_in_words
+from rota.queue.pause import PauseTarget
 from rota.queue.schedules import Definition, LastRun, ScheduleRow, describe
 
 
@@ -34,6 +35,14 @@ class StoredSchedule(Struct, frozen=True, kw_only=True):
     last_job_id: UUID | None
     last_state: State | None
     error: str | None
+
+
+class ScheduleRun(Struct, frozen=True):
+    """An extra run. If `created` is false, it is the queued or running one. It does not start during `pauses`."""
+
+    id: UUID
+    created: bool
+    pauses: list[PauseTarget]
 
 
 class StoredScheduleList(Struct, frozen=True):

@@ -10,6 +10,7 @@ from rota.console.models.periodic import ManualRun, PeriodicTask, PeriodicTaskLi
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page, Redirect
+from rota.queue.io.pauses import pauses_holding
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.search import JobSearch
@@ -58,7 +59,8 @@ async def run_periodic_task(call: Call, params: PeriodicTaskRef) -> ManualRun:
     if (run := await Store(call.database).run_pass(row.name)) is None:
         raise Problem(404, NOT_FOUND, field="name")
     job_id, state = run
-    return ManualRun(job_id, already_running=state is State.LEASED, paused=row.paused)
+    paused = job_id in await pauses_holding(call.database, [job_id])
+    return ManualRun(job_id, already_running=state is State.LEASED, paused=paused)
 
 
 @section.form(run_periodic_task)

@@ -9,10 +9,16 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.masking import masked_with
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.enqueue import EnqueuedJob, check_manual_kind, offered_kinds
+from rota.console.io.sections.jobs.enqueue import check_manual_kind, offered_kinds
 from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with, may_set
 from rota.console.io.sections.jobs.payloads import checked_payload
-from rota.console.models.schedules import StoredSchedule, StoredScheduleList, editable_facts, stored_schedule
+from rota.console.models.schedules import (
+    ScheduleRun,
+    StoredSchedule,
+    StoredScheduleList,
+    editable_facts,
+    stored_schedule,
+)
 from rota.console.parameters import ExactName, Name, Params, Seconds, Verbatim
 from rota.console.problems import Problem
 from rota.console.stale_forms import Seen, changed, check_seen, fingerprint
@@ -22,7 +28,9 @@ from rota.model.stored_options import with_fields
 from rota.queue.admin.hidden_fields import JobMask
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
+from rota.queue.io.pauses import pauses_holding
 from rota.queue.io.store import Store
+from rota.queue.pause import describe_pauses
 from rota.queue.payloads.edits import edited
 from rota.queue.payloads.noted import noted
 from rota.queue.schedules import (
@@ -154,13 +162,14 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
 
 
 @section.operation("POST", "/schedules/run", role=Role.OPERATOR)
-async def run_schedule(call: Call, params: ScheduleRef) -> EnqueuedJob:
+async def run_schedule(call: Call, params: ScheduleRef) -> ScheduleRun:
     """Enqueue an extra run of a stored schedule, even a paused one, unless a run is queued or running."""
     rows = await Store(call.database).schedules.apply(RunSchedule(_tenant(call, params.tenant), params.name))
     if not rows or (run := rows[0].run) is None:
         raise Problem(404, NOT_FOUND, field="name")
     call.audit["id"] = str(run.id)
-    return EnqueuedJob(run.id, run.created)
+    pauses = await pauses_holding(call.database, [run.id])
+    return ScheduleRun(run.id, run.created, pauses.get(run.id, []))
 
 
 @section.operation("POST", "/schedules/pause", role=Role.OPERATOR)
@@ -187,9 +196,12 @@ def _stored(params: ScheduleFields, result: StoredSchedule) -> Redirect:
 
 
 @section.form(run_schedule)
-def _started(params: ScheduleRef, result: EnqueuedJob) -> Redirect:
+def _started(params: ScheduleRef, result: ScheduleRun) -> Redirect:
     if not result.created:
         return Redirect(message=f"{params.name} is already queued or running.", tone="info")
+    if result.pauses:
+        message = f"{params.name} is queued, but does not start during {describe_pauses(result.pauses)}."
+        return Redirect(message=message, tone="warning")
     return Redirect(message=f"{params.name} is due now.")
 
 
