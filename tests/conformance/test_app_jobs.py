@@ -214,6 +214,14 @@ async def test_a_cancellation_can_include_children(program: Program) -> None:
     assert await program.ids(state="queued") == [of_foreign, foreign]
 
 
+async def test_a_cancellation_reports_the_dependents_that_end_with_its_jobs(program: Program) -> None:
+    first = await program.add()
+    second = await program.add(after=[first])
+    third, anyway = await program.add(after=[second]), await program.add(after=[first], if_failed="run")
+    assert await program.jobs.cancel(ids=[first]) == JobChanges([first], {}, dependents=[third, second])
+    assert await program.ids(state="queued") == [anyway]
+
+
 async def test_a_cancellation_spares_the_next_run_of_a_schedule_unless_it_is_named(program: Program) -> None:
     jobs = program.jobs
     await program.add_schedule("report")

@@ -24,6 +24,10 @@ CREATE TABLE :"schema".bulk_actions (
     outcomes      jsonb       NOT NULL DEFAULT '{}',  -- the number of jobs with each outcome
     skipped       jsonb       NOT NULL DEFAULT '[]',  -- the first few jobs of each outcome that changed nothing
     to_queue      text,  -- of a move
+    dependents       bigint   NOT NULL DEFAULT 0,  -- the jobs that were cancelled with its own
+    later_dependents bigint   NOT NULL DEFAULT 0,  -- those that end with the jobs that it has asked to stop
+    paused           bigint   NOT NULL DEFAULT 0,  -- the jobs that it has made due, but that a pause holds
+    unchecked_below  uuid,  -- no job is changed before the filter has been checked in the jobs below this id
     CONSTRAINT bulk_actions_pkey PRIMARY KEY (id),
     CONSTRAINT bulk_actions_state CHECK (state IN ('running', 'done', 'aborted', 'failed'))
 ) WITH (fillfactor = 50);

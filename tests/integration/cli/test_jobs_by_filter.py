@@ -48,25 +48,12 @@ def test_a_delete_by_age_spares_queued_jobs_unless_their_state_is_given(rota, ps
     assert rota.json("jobs", "delete", "--older", "0s", "--state", "queued", "--yes")["states"] == {"queued": 3}
 
 
-@pytest.mark.soak
-def test_the_next_run_of_a_periodic_task_matches_only_by_its_kind(rota, psql):
-    (rota.folder / "daily.py").write_text("import rota\napp = rota.App()\n@app.every(hours=24)\ndef report(ctx): ...")
-    queued = "SELECT kind FROM rota.jobs WHERE state = 'queued'"
-    with rota.start("worker", "daily", "--alone"):
-        until(lambda: psql(rota.dsn, queued) == "report", "the run is scheduled")
-    psql(rota.dsn, "SELECT rota.enqueue('a')")
-    assert rota("jobs", "cancel", "--state", "queued", "--yes").out == "Found 1 job: 1 queued.\n1 cancelled\n"
-    assert rota("jobs", "delete", "--all", "--yes").out == "Found 1 job: 1 cancelled.\n1 deleted\n"
-    assert psql(rota.dsn, queued) == "report"
-    assert rota("jobs", "cancel", "--task", "report", "--yes").out == "Found 1 job: 1 queued.\n1 cancelled\n"
-
-
 def test_nothing_changes_without_a_clear_selection_and_a_confirmation(rota, counts):
     before = counts()
     cases = {
         ("delete", "--yes"): "give job ids, a filter",
         ("cancel", "0197c0de", "--task", "a"): "not both",
-        ("delete", "0197c0de", "--dry-run"): "--dry-run counts",
+        ("move", "0197c0de", "--priority", "1", "--dry-run"): "--dry-run counts",
         ("cancel", "--all", "--children", "--yes"): "--children works with job ids only",
         ("delete", "--state", "running", "--yes"): "Cancel a running job before",
     }

@@ -32,7 +32,7 @@ def retry_all(request, jobs, monkeypatch):
         monkeypatch.setattr(bulk_runner, "CLAIM_S", -1.0)
         if request.param == "command":
             selected = selection(Action.RETRY, SearchFilter(**fields), actor=ROOT, as_of=await jobs.store.clock())
-            chunks = matching.MatchingJobs(jobs.database, selected, actor=ROOT).apply(Action.RETRY)
+            chunks = matching.MatchingJobs(jobs.database, Action.RETRY, selected, actor=ROOT).apply()
             return Counter([one.outcome async for results in chunks for one in results])
         bulks = BulkActions(jobs.database)
         started = await bulks.start(Action.RETRY, SearchFilter(**fields), actor=ROOT)

@@ -18,12 +18,17 @@ def app(migrated_dsn):
     return Studio(dsn=migrated_dsn).app
 
 
-async def press(client, path, label):
-    """Submits the form of the button with this label, which must then be gone."""
-    (form,) = [one for one in (await client.get(path)).text.split("<form") if f">{label}</button>" in one]
+async def submit(client, page, label):
+    """Submits the form of the button with this label."""
+    (form,) = [one for one in page.text.split("<form") if f">{label}</button>" in one]
     fields = re.findall(r'name="(\w+)" value="([^"]*)"', form.partition("</form>")[0])
     data = {name: html.unescape(value) for name, value in fields}
-    assert (await client.post(re.search(r"/actions/\w+", form)[0], data=data)).status_code == 303
+    return await client.post(re.search(r"/actions/\w+", form)[0], data=data)
+
+
+async def press(client, path, label):
+    """Presses a button, which must then be gone."""
+    assert (await submit(client, await client.get(path), label)).status_code == 303
     assert f">{label}</button>" not in (await client.get(path)).text
 
 
@@ -53,5 +58,6 @@ async def test_a_waiting_job_is_woken_continued_or_cancelled(app, site):
     await query(app, "UPDATE rota.open_jobs SET run_after = $1", NEVER)
     await press(operator, f"/jobs/{sleeping.id}", "Continue now")
     await query(app, "UPDATE rota.steps SET started_at = now() - interval '100 days'")
-    await press(operator, "/", "Cancel that job")
+    plan = await submit(operator, await operator.get("/"), "Cancel that job…")
+    assert (await submit(operator, plan, "Cancel 1 job")).status_code == 303
     assert await state_of(app, waiting.id) == "cancelled"

@@ -4,11 +4,12 @@ import asyncio
 import sys
 import threading
 from collections import Counter
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 import click
+import msgspec
 from click.exceptions import Exit
 
 from rota.app import App
@@ -21,14 +22,15 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
+from rota.queue.admin.consequences import NO_EFFECTS, Consequence, SideEffects, consequences, side_effect
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
-from rota.queue.job import State
+from rota.queue.job import ENDED, State
 from rota.queue.monitor.search import SearchFilter
 from rota.settings import Settings
 lazy from rota.cli import messages
 lazy from rota.cli.queue.names import warn_about_unknown_kinds
 lazy from rota.cli.runtime import on_signals
-lazy from rota.queue.admin.bulk import selection, spared_runs
+lazy from rota.queue.admin.bulk import selection
 lazy from rota.queue.admin.io.matching import MatchingJobs
 
 INTERRUPTED: Final = 130
@@ -42,6 +44,14 @@ _LABELS: Final = {
 }
 
 
+@dataclass
+class _Findings:
+    """What the command has found out besides its counts: before the action, and from its results."""
+
+    consequences: list[Consequence] = field(default_factory=list)
+    effects: SideEffects = NO_EFFECTS
+
+
 @dataclass(frozen=True)
 class FilterCommand:
     """One use of `rota jobs retry`, `move`, `cancel` or `delete` with a filter."""
@@ -53,6 +63,7 @@ class FilterCommand:
     reason: str | None = None
     to_queue: str | None = None
     choice: StepChoice = NO_CHOICE
+    _findings: _Findings = field(default_factory=_Findings, init=False)
 
     def run(self, *, yes: bool, dry_run: bool) -> None:
         """Carries out the command.
@@ -62,7 +73,7 @@ class FilterCommand:
             Exit: The user declined, a job was refused, or a signal stopped the command.
         """
         actor = Actor(current_actor(), tenant=None)
-        selected, excluded, counts = asyncio.run(self._count(actor))
+        selected, counts = asyncio.run(self._count(actor))
         total = counts.total()
         if not self.as_json:
             self._print_counts(counts)
@@ -75,7 +86,7 @@ class FilterCommand:
             self._confirm(counts)
         outcomes = Counter[ActionOutcome]()
         try:
-            finished = asyncio.run(self._apply(selected, excluded, actor, total, outcomes))
+            finished = asyncio.run(self._apply(selected, actor, total, outcomes))
         except RotaError:
             done = sum(outcomes[outcome] for outcome in CHANGES)
             if done:
@@ -87,8 +98,8 @@ class FilterCommand:
         if any(outcome not in CHANGES and outcome not in HARMLESS for outcome in outcomes):
             raise Exit(1)
 
-    async def _count(self, actor: Actor) -> tuple[SearchFilter, set[JobId], Counter[State]]:
-        """Returns the filter as of now, the runs of schedules that it spares, and the matching jobs by state."""
+    async def _count(self, actor: Actor) -> tuple[SearchFilter, Counter[State]]:
+        """Returns the filter as of now, and the matching jobs by state."""
         async with App(settings=self.settings) as app:
             store = await app._store()
             now = await store.clock()
@@ -103,18 +114,23 @@ class FilterCommand:
                 if self.action is Action.DELETE:
                     message += " Cancel a running job before you delete it."
                 raise SettingsError(message)
-            excluded = spared_runs(await store.passes(), wanted)
-            jobs = MatchingJobs(store.database, selected, actor=actor, excluded=excluded)
+            jobs = MatchingJobs(store.database, self.action, selected, actor=actor)
+            ends_jobs = self.action in (Action.CANCEL, Action.DELETE)
+            ending: list[JobId] = []
             counts = Counter[State]()
             with progress_bar("Counting", total=None, hidden=self.as_json) as advance:
                 async for state, ids in jobs.by_state():
                     counts[state] += await self._count_page(store.database, ids)
                     advance(len(ids))
+                    if ends_jobs and state not in ENDED:
+                        ending += ids
+            if ends_jobs:
+                self._findings.consequences = consequences(await jobs.cancel_plans(ending))
             named = self.job_filter.jobs.kinds or ()
             if not counts.total() or len(named) > 1:
                 await warn_about_unknown_kinds(store.database, named, as_json=self.as_json)
             without_zeros = +counts
-            return selected, excluded, without_zeros
+            return selected, without_zeros
 
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         """Returns how many of these matching jobs count. A subclass also collects what its plan needs."""
@@ -122,6 +138,7 @@ class FilterCommand:
 
     def _print_plan(self) -> None:
         """Prints what the user should know besides the counts."""
+        print_consequences(self._findings.consequences)
 
     async def _finish(self, database: Database, actor: Actor, outcomes: Counter[ActionOutcome]) -> None:
         """Runs after the last matching job."""
@@ -152,9 +169,7 @@ class FilterCommand:
         if not click.confirm(question, err=True):
             raise Exit(1)
 
-    async def _apply(
-        self, selected: SearchFilter, excluded: set[JobId], actor: Actor, total: int, outcomes: Counter[ActionOutcome]
-    ) -> bool:
+    async def _apply(self, selected: SearchFilter, actor: Actor, total: int, outcomes: Counter[ActionOutcome]) -> bool:
         """Adds the outcome of each job to `outcomes`. Returns False if a signal stopped it between two transactions."""
         stopping = asyncio.Event()
         task = asyncio.current_task()
@@ -170,11 +185,12 @@ class FilterCommand:
             on_signals(stop)
         try:
             async with App(settings=self.settings) as app:
-                jobs = MatchingJobs(await app._database(), selected, actor=actor, excluded=excluded)
-                chunks = jobs.apply(self.action, reason=self.reason, to_queue=self.to_queue, choice=self.choice)
+                jobs = MatchingJobs(await app._database(), self.action, selected, actor=actor)
+                chunks = jobs.apply(reason=self.reason, to_queue=self.to_queue, choice=self.choice)
                 with progress_bar(_LABELS[self.action], total=total, hidden=self.as_json) as advance:
                     async for results in chunks:
                         self._tally(outcomes, results)
+                        self._findings.effects = self._findings.effects.plus(results)
                         advance(len(results))
                         if stopping.is_set():
                             return False
@@ -186,12 +202,19 @@ class FilterCommand:
     def _summary(
         self, counts: Mapping[State, int], outcomes: Counter[ActionOutcome], **flags: bool
     ) -> dict[str, object]:
-        return {"matched": sum(counts.values()), "states": counts, "outcomes": outcomes, **flags}
+        effects = self._findings.effects
+        findings = {
+            "consequences": msgspec.to_builtins(self._findings.consequences),
+            "dependents_cancelled": effects.dependents + effects.later_dependents,
+        }
+        summary = {"matched": sum(counts.values()), "states": counts, "outcomes": outcomes, **flags}
+        return summary | {name: value for name, value in findings.items() if value}
 
     def _print_outcomes(self, outcomes: Counter[ActionOutcome]) -> None:
         for outcome in ActionOutcome:
             if outcome in outcomes:
                 words = CHANGES.get(outcome) or f"skipped: {REFUSALS[outcome]}"
+                words += side_effect(outcome, outcomes[outcome], self._findings.effects)
                 terminal.out.print(f"{outcomes[outcome]:,} {words}", soft_wrap=True)
 
     def _report(
@@ -213,6 +236,12 @@ class FilterCommand:
             terminal.out.print("Dry run: nothing was changed.")
         elif counts and not outcomes:
             terminal.out.print("Nothing was changed, because the jobs have stopped matching.")
+
+
+def print_consequences(found: Iterable[Consequence]) -> None:
+    """Prints one line for each consequence of a cancellation or a deletion."""
+    for consequence in found:
+        terminal.out.print(terminal.plain(str(consequence)), soft_wrap=True)
 
 
 def _jobs(count: int) -> str:

@@ -8,6 +8,7 @@ from click.exceptions import Exit
 from rota.cli.options import Dsn, Json, Schema, read_settings
 from rota.cli.parameters import Option
 from rota.errors import SettingsError
+from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.queue.arguments.validation import checked_option
 lazy from rota.cli.queue import filters
@@ -69,7 +70,9 @@ def move(  # noqa: PLR0917 - the options of a command
         worker=None,
         error=error,
     )
-    check_selection(ids, filtered=job_filter != filters.Selection() or everything, dry_run=dry_run)
+    check_selection(ids, filtered=job_filter != filters.Selection() or everything)
+    if ids and dry_run:
+        raise SettingsError(f"--dry-run counts the jobs that match a filter. To see jobs by id, use {ROTA} jobs show.")
     if not ids:
         if priority is not None or delay is not None:
             raise SettingsError("--priority and --delay work with job ids only.")

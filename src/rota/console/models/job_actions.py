@@ -12,10 +12,22 @@ from rota.console.access import User
 from rota.console.models.job_filters import JobFilterParams, params_of
 from rota.console.problems import Problem, invalid
 from rota.errors import EnqueueError
+from rota.model.ids import JobId
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction, BulkState
+from rota.queue.admin.cancel_plan import CancelPlan
+from rota.queue.admin.consequences import (
+    NO_EFFECTS,
+    Consequence,
+    consequences,
+    describe_results,
+    jobs_were,
+    name_dependents,
+    side_effect,
+)
 from rota.queue.arguments.validation import checked_option
 from rota.queue.history.retry_plan import NAMES_SHOWN, listed
+from rota.queue.job import State
 
 LABELS: Final = {
     Action.RETRY: "Retry",
@@ -36,14 +48,21 @@ EFFECTS: Final = {
 }
 
 
-class JobOutcome(Struct, frozen=True):
-    """What an action did to a job, or why it did not. For `key_held`, `holder` is the job that has the key."""
+class JobOutcome(Struct, frozen=True, omit_defaults=True):
+    """What an action did to a job, or why it did not. For `key_held`, `holder` is the job that has the key.
+
+    `message` includes the `notes`. `dependents` are cancelled when the job ends. `is_paused` says that it was made due,
+    but a pause holds it.
+    """
 
     id: UUID
     changed: bool
     outcome: ActionOutcome
     message: str
     holder: UUID | None
+    notes: tuple[str, ...] = ()
+    dependents: tuple[UUID, ...] = ()
+    is_paused: bool = False
 
 
 class JobOutcomes(Struct, frozen=True, omit_defaults=True):
@@ -51,6 +70,37 @@ class JobOutcomes(Struct, frozen=True, omit_defaults=True):
 
     results: list[JobOutcome]
     dependents: list[UUID] = []
+
+
+class PlannedJob(Struct, frozen=True):
+    """What an action would do to a job. `state` is null if the job does not exist, and `reason` says why it stays."""
+
+    id: UUID
+    state: State | None
+    changes: bool
+    outcome: ActionOutcome
+    reason: str | None
+
+
+class JobActionPlan(Struct, frozen=True):
+    """What a cancellation or a deletion would do to each job, and what else would follow from it."""
+
+    jobs: list[PlannedJob]
+    consequences: list[Consequence]
+
+
+class BulkActionPreview(Struct, frozen=True, omit_defaults=True):
+    """How many jobs an action would select at the time `as_of`. Unless `exact`, there may be more.
+
+    For a delete, `queued` is the number of those that have yet to run. `consequences` are what else follows from a
+    cancellation or a deletion.
+    """
+
+    count: int
+    exact: bool
+    as_of: datetime
+    queued: int | None
+    consequences: list[Consequence] = []
 
 
 class OutcomeCount(Struct, frozen=True):
@@ -67,7 +117,8 @@ class BulkActionReport(Struct, frozen=True, kw_only=True):
     """An action on all jobs that matched a filter at the time `as_of`.
 
     `total` jobs matched at the start, or at least that many unless `total_exact` is set. `handled` can differ from it
-    in the end, because workers change jobs meanwhile.
+    in the end, because workers change jobs meanwhile. `dependents` is the number of other jobs that were cancelled
+    with its jobs, or will be when those have stopped.
     """
 
     id: UUID
@@ -87,6 +138,7 @@ class BulkActionReport(Struct, frozen=True, kw_only=True):
     total_exact: bool
     handled: int
     changed: int
+    dependents: int
     outcomes: list[OutcomeCount]
     now: datetime
 
@@ -121,30 +173,49 @@ def destination(action: Action, to_queue: str | None, user: User) -> str | None:
 def job_outcome(result: ActionResult) -> JobOutcome:
     """Adds the words to a result."""
     outcome = result.outcome
-    message = _changed(outcome) if outcome in CHANGES else REFUSALS[outcome]
+    if outcome in CHANGES:
+        sentences = [f"The job was {CHANGES[outcome]}{side_effect(outcome, 1, NO_EFFECTS.plus([result]))}."]
+    else:
+        sentences = [REFUSALS[outcome]]
     notes = result.notes if outcome in CHANGES or outcome is ActionOutcome.NEEDS_CHOICE else ()
-    return JobOutcome(result.id, outcome in CHANGES, outcome, " ".join([message, *notes]), result.holder)
+    message = " ".join([*sentences, *name_dependents([result]), *notes])
+    return JobOutcome(
+        result.id, outcome in CHANGES, outcome, message, result.holder, notes, result.dependents, result.is_paused
+    )
 
 
-def summary(results: Sequence[JobOutcome]) -> str:
-    """Describes the outcomes of several jobs: what changed, why the others did not, and the notes of a retry."""
-    counts = Counter(result.outcome for result in results)
-    parts = [f"{_jobs_were(counts[outcome])} {words}." for outcome, words in CHANGES.items() if counts[outcome]]
+def summary(outcomes: Sequence[JobOutcome]) -> str:
+    """Describes the outcomes of several jobs: what changed, why the others did not, and their notes."""
+    results = [
+        ActionResult(JobId(one.id), one.outcome, dependents=tuple(map(JobId, one.dependents)), is_paused=one.is_paused)
+        for one in outcomes
+    ]
+    counts = Counter(one.outcome for one in outcomes)
+    parts = [*describe_results(results), *name_dependents(results)]
     parts += [
-        f"{_jobs_were(counts[outcome])} skipped ({reason[0].lower()}{reason[1:].partition('. ')[0].rstrip('.')})."
+        f"{jobs_were(counts[outcome])} skipped ({reason[0].lower()}{reason[1:].partition('. ')[0].rstrip('.')})."
         for outcome, reason in REFUSALS.items()
         if counts[outcome]
     ]
-    noted = {one.id: one.message.removeprefix(_changed(one.outcome)) for one in results if one.changed}
-    notes = [f"Job {job_id}:{note}" for job_id, note in noted.items() if note]
+    notes = [f"Job {one.id}: {' '.join(one.notes)}" for one in outcomes if one.changed and one.notes]
     parts += notes[:NAMES_SHOWN]
     if len(notes) > NAMES_SHOWN:
         parts.append(f"The plans of {len(notes) - NAMES_SHOWN:,} more jobs have notes too.")
     return " ".join(parts)
 
 
-def _changed(outcome: ActionOutcome) -> str:
-    return f"The job was {CHANGES[outcome]}."
+def action_plan(ids: Sequence[JobId], plans: Sequence[CancelPlan]) -> JobActionPlan:
+    """Converts the plans for these jobs. A job without a plan does not exist."""
+    by_id = {plan.id: plan for plan in plans}
+    return JobActionPlan([_planned_job(job_id, by_id.get(job_id)) for job_id in ids], consequences(plans))
+
+
+def _planned_job(job_id: JobId, plan: CancelPlan | None) -> PlannedJob:
+    if plan is None:
+        return PlannedJob(job_id, None, False, ActionOutcome.NOT_FOUND, REFUSALS[ActionOutcome.NOT_FOUND])
+    # The consequences explain a run that is spared.
+    reason = None if plan.outcome is ActionOutcome.PERIODIC else REFUSALS.get(plan.outcome)
+    return PlannedJob(job_id, plan.state, plan.outcome in CHANGES, plan.outcome, reason)
 
 
 def not_retried(dependents: Sequence[UUID]) -> str:
@@ -161,14 +232,11 @@ def bulk_report(bulk: BulkAction, *, payloads: bool) -> BulkActionReport:
 
 
 def _outcome_count(bulk: BulkAction, outcome: ActionOutcome) -> OutcomeCount:
+    count = bulk.outcomes[outcome]
     return OutcomeCount(
         outcome=outcome,
         changed=outcome in CHANGES,
-        message=REFUSALS.get(outcome) or f"{CHANGES[outcome].capitalize()}.",
-        jobs=bulk.outcomes[outcome],
+        message=REFUSALS.get(outcome) or f"{CHANGES[outcome].capitalize()}{side_effect(outcome, count, bulk.effects)}.",
+        jobs=count,
         examples=[job_outcome(one) for one in bulk.skipped if one.outcome is outcome],
     )
-
-
-def _jobs_were(count: int) -> str:
-    return "1 job was" if count == 1 else f"{count:,} jobs were"

@@ -144,6 +144,7 @@ class ActionResult(Struct, frozen=True, gc=False):
         notes: Sentences on what else the user must know, such as those of a retry's plan.
         dependents: The jobs that are cancelled when this one ends.
         is_paused: Whether it was made due, but a pause holds it.
+        compensates: Whether it was asked to stop, and first runs the steps that undo its work.
     """
 
     id: JobId
@@ -152,6 +153,7 @@ class ActionResult(Struct, frozen=True, gc=False):
     notes: tuple[str, ...] = ()
     dependents: tuple[JobId, ...] = ()
     is_paused: bool = False
+    compensates: bool = False
 
 
 _RETRY_OUTCOMES: Final = {

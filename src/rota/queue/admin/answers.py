@@ -1,15 +1,15 @@
 """What `app.jobs` returns to a program."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
-from msgspec import structs
+from msgspec import field, structs
 
 from rota.model.ids import JobId
-from rota.queue.admin.actions import CHANGES, ActionOutcome, ActionResult
+from rota.queue.admin.actions import CHANGES, ActionResult
 from rota.queue.admin.hidden_fields import HiddenFields
 from rota.queue.arguments.metadata import metadata_of
-from rota.queue.job import JobRow, State
+from rota.queue.job import JobRow
 from rota.queue.monitor.waits import Waiting
 from rota.queue.payloads.codec import readable
 from rota.queue.record import Record
@@ -34,13 +34,16 @@ class JobChanges(Record, frozen=True):
 
     Attributes:
         changed: The jobs that were queued again, cancelled or asked to stop, newest first. They include children
-            and dependents.
+            and the dependents that were retried.
         skipped: The jobs that were left unchanged, each with its reason, such as `key_held` or `needs_choice`. See
             docs/reference/administration.md.
+        dependents: The other jobs that are cancelled because they wait for a changed job, newest first. Those of a
+            job that was asked to stop end when it has stopped.
     """
 
     changed: list[JobId]
     skipped: dict[JobId, str]
+    dependents: list[JobId] = field(default_factory=list)
 
 
 def listed_job(row: JobRow, *, result: Any, waits: Sequence[Waiting]) -> ListedJob:
@@ -52,16 +55,10 @@ def listed_job(row: JobRow, *, result: Any, waits: Sequence[Waiting]) -> ListedJ
     )
 
 
-def cancel_results(states: Mapping[JobId, State]) -> list[ActionResult]:
-    """Converts the states that a store's `cancel` returns."""
-    return [
-        ActionResult(job_id, ActionOutcome.CANCELLED if state is State.CANCELLED else ActionOutcome.STOPPING)
-        for job_id, state in states.items()
-    ]
-
-
 def changes_of(results: Sequence[ActionResult], *, named: Iterable[JobId]) -> JobChanges:
     """Sums up the results of an action. `named` are the jobs that the program has given by id."""
     changed = {result.id for result in results if result.outcome in CHANGES}
     reasons = dict.fromkeys(named, "no_match") | {result.id: result.outcome.value for result in results}
-    return JobChanges(sorted(changed, reverse=True), {one: why for one, why in reasons.items() if one not in changed})
+    dependents = {job_id for result in results for job_id in result.dependents} - changed
+    skipped = {job_id: reason for job_id, reason in reasons.items() if job_id not in changed}
+    return JobChanges(sorted(changed, reverse=True), skipped, sorted(dependents, reverse=True))

@@ -1,7 +1,7 @@
 """Bulk actions: which jobs one selects, and how its results add up."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
@@ -10,9 +10,9 @@ from uuid import UUID
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, Action, ActionOutcome, ActionResult, Actor
+from rota.queue.admin.consequences import NO_EFFECTS, SideEffects
 from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
-from rota.queue.periodic import PeriodicRow
 
 SKIPPED_MAX: Final = 20
 """How many unchanged jobs are stored as examples of each outcome."""
@@ -55,6 +55,8 @@ class BulkAction:
         error: Why it failed.
         now: The database's time when it was read.
         to_queue: The destination of a move.
+        effects: What it has done so far besides the outcomes.
+        unchecked_below: The filter has yet to be checked in the jobs below this id, before any job is changed.
     """
 
     id: UUID
@@ -76,6 +78,8 @@ class BulkAction:
     error: str | None
     now: datetime
     to_queue: str | None = None
+    effects: SideEffects = NO_EFFECTS
+    unchecked_below: JobId | None = None
 
     @property
     def actor(self) -> Actor:
@@ -86,6 +90,11 @@ class BulkAction:
     def handled(self) -> int:
         """The number of jobs that it has changed or skipped."""
         return sum(self.outcomes.values())
+
+    @property
+    def dependents(self) -> int:
+        """The number of other jobs that were cancelled with its jobs, or will be when those have stopped."""
+        return self.effects.dependents + self.effects.later_dependents
 
     @property
     def changed(self) -> int:
@@ -119,15 +128,6 @@ def in_other_states(action: Action, wanted: SearchFilter) -> SearchFilter | None
     """
     states = tuple(state for state in wanted.possible_states if state not in APPLIES_TO[action])
     return replace(wanted, states=states) if states else None
-
-
-def spared_runs(passes: Iterable[PeriodicRow], wanted: SearchFilter) -> set[JobId]:
-    """Returns the next runs of the schedules that a filter does not name. Emptying the queue must not skip them."""
-    return {
-        row.open_id
-        for row in passes
-        if row.open_id is not None and row.open_state == State.QUEUED and row.name not in wanted.kinds
-    }.difference(wanted.ids or ())
 
 
 def tally(bulk: BulkAction, results: Sequence[ActionResult]) -> tuple[dict[ActionOutcome, int], list[ActionResult]]:

@@ -66,6 +66,7 @@ class CancelPlan(Struct, frozen=True, kw_only=True):
         is_next_run: Whether it is the next run of a schedule in the code.
         dependents: The jobs that are cancelled when it ends. Each is in the plan of only one job.
         released: The jobs that stop waiting for it or for those dependents, and continue.
+        is_partial: Whether a preview has left out further dependents.
     """
 
     id: JobId
@@ -77,6 +78,13 @@ class CancelPlan(Struct, frozen=True, kw_only=True):
     is_next_run: bool = False
     dependents: list[Dependent] = []
     released: list[Dependent] = []
+    is_partial: bool = False
+
+    @property
+    def has_consequences(self) -> bool:
+        """Whether the user must know more about it than that it ends or stays."""
+        is_special = self.outcome is ActionOutcome.STOPPING or self.skips_compensation or self.is_next_run
+        return is_special or self.is_partial or bool(self.dependents or self.released)
 
 
 def plan_cancels(
@@ -87,6 +95,7 @@ def plan_cancels(
     actor: Actor,
     force: bool = False,
     selected_by: SearchFilter | None = None,
+    is_partial: bool = False,
 ) -> list[CancelPlan]:
     """Plans an action on several jobs together. The jobs of tenants that the actor may not see are left out.
 
@@ -97,6 +106,7 @@ def plan_cancels(
         actor: The user.
         force: Whether a cancellation skips the compensation.
         selected_by: The filter that has selected the jobs, or None if the user has named each by its ID.
+        is_partial: Whether there are more dependents than were read.
     """
     visible = [job for job in jobs if _may_see(actor, job.tenant)]
     plans = {job.id: _plan(action, job, actor, force=force, selected_by=selected_by) for job in visible}
@@ -116,6 +126,7 @@ def plan_cancels(
             plans[job_id],
             dependents=[one for one in others if _may_see(actor, one.tenant)],
             released=[one for one in released if _may_see(actor, one.tenant)],
+            is_partial=is_partial,
         )
     return list(plans.values())
 

@@ -1,15 +1,25 @@
 """Words the consequences of an action on jobs: before it from its plans, and afterwards from its results."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Self
+from typing import Final, Self
 
 from rota.model.ids import JobId
 from rota.queue.admin.actions import CHANGES, ActionOutcome, ActionResult
 from rota.queue.admin.cancel_plan import CancelPlan, Dependent
 from rota.queue.history.retry_plan import NAMES_SHOWN, listed
+from rota.queue.job import State
 from rota.queue.pause import PauseTarget, describe_pauses
+
+
+@dataclass(frozen=True, slots=True)
+class AffectedJob:
+    """A job that a consequence concerns."""
+
+    id: JobId
+    kind: str
+    state: State
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +27,7 @@ class Consequence:
     """Something that a cancellation or a deletion does besides ending its jobs, and the jobs that it concerns."""
 
     text: str
-    jobs: Sequence[CancelPlan | Dependent] = ()
+    jobs: tuple[AffectedJob, ...] = ()
 
     def __str__(self) -> str:
         names = ", ".join(f"{job.id} ({job.kind})" for job in self.jobs[:NAMES_SHOWN])
@@ -27,22 +37,21 @@ class Consequence:
 
 
 def consequences(plans: Sequence[CancelPlan]) -> list[Consequence]:
-    """Returns what the user must know before these plans are applied. They may come from several `plan_cancels`."""
+    """Returns what the user must know before these plans are applied."""
     changed = [plan for plan in plans if plan.outcome in CHANGES]
     stopping = [plan for plan in changed if plan.outcome is ActionOutcome.STOPPING]
-    at_once = {one.id: one for plan in changed if plan.outcome is not ActionOutcome.STOPPING for one in plan.dependents}
-    later = {one.id: one for plan in stopping for one in plan.dependents if one.id not in at_once}
-    ending = at_once.keys() | later.keys()
-    released = {one.id: one for plan in changed for one in plan.released if one.id not in ending}
+    at_once = [one for plan in changed if plan.outcome is not ActionOutcome.STOPPING for one in plan.dependents]
+    later = [one for plan in stopping for one in plan.dependents]
+    released = {one.id: one for plan in changed for one in plan.released}
     running = [plan for plan in stopping if not plan.compensates]
     compensating = [plan for plan in changed if plan.compensates]
     uncompensated = [plan for plan in changed if plan.skips_compensation]
     groups: list[tuple[Sequence[CancelPlan | Dependent], str, str]] = [
-        ([*at_once.values()], "dependent is cancelled too", "dependents are cancelled too"),
+        (at_once, "dependent is cancelled too", "dependents are cancelled too"),
         (running, "job is running, and is only asked to stop", "jobs are running, and are only asked to stop"),
         (compensating, "job first runs the steps that undo its work", "jobs first run the steps that undo their work"),
         (
-            [*later.values()],
+            later,
             "dependent is cancelled when the job that it waits for has stopped",
             "dependents are cancelled when the jobs that they wait for have stopped",
         ),
@@ -57,18 +66,25 @@ def consequences(plans: Sequence[CancelPlan]) -> list[Consequence]:
             "other jobs stop waiting, and continue without the results",
         ),
     ]
-    found = [Consequence(_counted(len(jobs), one, many), jobs) for jobs, one, many in groups if jobs]
+    found = [
+        Consequence(_counted(len(jobs), one, many), tuple(AffectedJob(job.id, job.kind, job.state) for job in jobs))
+        for jobs, one, many in groups
+        if jobs
+    ]
+    if any(plan.is_partial for plan in plans):
+        found.append(Consequence("There may be more dependents than this preview has counted"))
     if skipped := sorted(plan.kind for plan in changed if plan.is_next_run):
         found.append(Consequence(f"This skips the next run of the {listed('schedule', skipped)}"))
     if spared := sorted(plan.kind for plan in plans if plan.outcome is ActionOutcome.PERIODIC):
-        found.append(Consequence(f"This spares the next run of the {listed('schedule', spared)}"))
+        names = listed("schedule", spared)
+        found.append(Consequence(f"This spares the next run of the {names}. To skip a run, select it alone"))
     return found
 
 
 def result_of_cancel(plan: CancelPlan) -> ActionResult:
     """Returns the result of a cancellation or a deletion, given the plan that was applied."""
     notes = {
-        "It first runs the steps that undo its work.": plan.compensates,
+        "It is cancelled after the steps that undo its work.": plan.compensates,
         "The steps that undo its work do not run.": plan.skips_compensation,
         f"The schedule {plan.kind!r} skips this run.": plan.is_next_run and plan.outcome in CHANGES,
     }
@@ -77,6 +93,7 @@ def result_of_cancel(plan: CancelPlan) -> ActionResult:
         plan.outcome,
         notes=tuple(note for note, applies in notes.items() if applies),
         dependents=tuple(one.id for one in plan.dependents),
+        compensates=plan.compensates,
     )
 
 
@@ -108,19 +125,24 @@ class SideEffects:
         return type(self)(self.dependents + at_once, self.later_dependents + later, self.paused + paused)
 
 
-def describe_changes(outcomes: Mapping[ActionOutcome, int], effects: SideEffects) -> list[str]:
+NO_EFFECTS: Final = SideEffects()
+
+
+def describe_results(results: Sequence[ActionResult]) -> list[str]:
     """Returns a sentence for each kind of change: `4 jobs were cancelled, and 4 dependents with them.`"""
+    outcomes = Counter(result.outcome for result in results)
+    effects = NO_EFFECTS.plus(results)
     return [
         f"{jobs_were(count)} {words}{side_effect(outcome, count, effects)}."
         for outcome, words in CHANGES.items()
-        if (count := outcomes.get(outcome))
+        if (count := outcomes[outcome])
     ]
 
 
-def describe_results(results: Iterable[ActionResult]) -> list[str]:
-    """Like `describe_changes`, for the results of a whole action."""
-    results = list(results)
-    return describe_changes(Counter(result.outcome for result in results), SideEffects().plus(results))
+def name_dependents(results: Sequence[ActionResult]) -> list[str]:
+    """Returns the sentence, if any, that names the dependents of these results."""
+    dependents = [job_id for result in results for job_id in result.dependents]
+    return [f"Dependents: {listed('job', dependents)}."] if dependents else []
 
 
 def side_effect(outcome: ActionOutcome, count: int, effects: SideEffects) -> str:

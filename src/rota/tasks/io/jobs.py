@@ -166,7 +166,7 @@ class Jobs:
             **conditions: At least one. The next run of a schedule in the code matches only if `task` or `ids` names it.
 
         Returns:
-            The jobs that were cancelled or asked to stop, and those that were skipped.
+            The jobs that were cancelled or asked to stop, their dependents, and the jobs that were skipped.
         """
         reason = cut_text(reason or f"Cancelled by {PROGRAM.name}")
         checked = for_action(Action.CANCEL, self._checked(conditions), with_related=children)

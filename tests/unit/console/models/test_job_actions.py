@@ -9,6 +9,7 @@ from rota.console.models.job_actions import bulk_report, destination, job_outcom
 from rota.console.problems import Problem
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction
+from rota.queue.admin.consequences import NO_EFFECTS
 from rota.queue.monitor.search import PayloadMatch, SearchFilter
 
 ID = UUID(int=1)
@@ -76,6 +77,7 @@ def test_a_bulk_report_lists_each_outcome_with_its_own_examples(payloads, condit
         "filter": SearchFilter(payload=(PayloadMatch(("id",), "7"),)),
         "outcomes": {ActionOutcome.KEY_HELD: 2, ActionOutcome.RETRIED: 5},
         "skipped": [held],
+        "effects": NO_EFFECTS,
     }
     report = bulk_report(BulkAction(**dict.fromkeys(BulkAction.__dataclass_fields__) | fields), payloads=payloads)
     assert (report.handled, report.changed, report.filter.payload) == (7, 5, (condition,))

@@ -1,7 +1,7 @@
 """What `app.jobs` returns for the jobs that it lists and changes."""
 
 from rota.queue.admin.actions import ActionOutcome, ActionResult
-from rota.queue.admin.answers import JobChanges, cancel_results, changes_of, listed_job
+from rota.queue.admin.answers import JobChanges, changes_of, listed_job
 from rota.queue.admin.hidden_fields import SEALED
 from rota.queue.job import State
 from tests.unit.queue.stored_job import A, B, C, job_row
@@ -22,11 +22,9 @@ def test_the_sealed_part_of_a_payload_is_not_listed():
     assert job.payload == {SEALED: "(hidden 1)", "to": 7}
 
 
-def test_a_job_that_still_runs_after_a_cancel_is_stopping():
-    assert cancel_results({A: State.CANCELLED, B: State.LEASED}) == [
-        ActionResult(A, ActionOutcome.CANCELLED),
-        ActionResult(B, ActionOutcome.STOPPING),
-    ]
+def test_a_dependent_is_listed_unless_it_was_changed_itself():
+    results = [ActionResult(A, ActionOutcome.STOPPING, dependents=(B, C)), ActionResult(B, ActionOutcome.CANCELLED)]
+    assert changes_of(results, named=[]) == JobChanges([B, A], {}, dependents=[C])
 
 
 def test_changed_jobs_are_listed_once_and_newest_first():

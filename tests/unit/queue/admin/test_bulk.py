@@ -1,11 +1,9 @@
 """The jobs that a bulk action selects, and the sums of its results."""
 
-from types import SimpleNamespace
-
 import pytest
 
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
-from rota.queue.admin.bulk import SKIPPED_MAX, BulkAction, BulkState, in_other_states, selection, spared_runs, tally
+from rota.queue.admin.bulk import SKIPPED_MAX, BulkAction, BulkState, in_other_states, selection, tally
 from rota.queue.job import State
 from rota.queue.monitor.search import SearchFilter
 from tests.unit.queue.stored_job import NOW, A, B, C
@@ -70,16 +68,6 @@ def test_the_other_states_are_those_that_match_but_cannot_be_changed():
     assert in_other_states(Action.RETRY, SearchFilter()).states == (State.QUEUED, State.LEASED, State.DONE)
     assert in_other_states(Action.CANCEL, SearchFilter(states=(State.QUEUED, State.DONE))).states == (State.DONE,)
     assert in_other_states(Action.CANCEL, SearchFilter(due=True)) is None
-
-
-@pytest.mark.parametrize(
-    ("wanted", "spared"),
-    [({}, {A, B}), ({"kinds": ("sync",)}, {B}), ({"ids": frozenset({B})}, {A})],
-)
-def test_the_next_run_of_a_schedule_is_spared_unless_the_filter_names_it(wanted, spared):
-    runs = [("sync", A, "queued"), ("report", B, "queued"), ("busy", C, "leased"), ("paused", None, None)]
-    passes = [SimpleNamespace(name=name, open_id=job_id, open_state=state) for name, job_id, state in runs]
-    assert spared_runs(passes, SearchFilter(**wanted)) == spared
 
 
 def test_only_changes_count_as_changed():

@@ -12,12 +12,14 @@ import msgspec
 from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState, selection
+from rota.queue.admin.consequences import Consequence, SideEffects, consequences
 from rota.queue.admin.io.actions import CHUNK_MAX
+from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.retries import preview, read_dependents
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import RetryPlan
 from rota.queue.io.store import Store
-from rota.queue.job import State
+from rota.queue.job import ENDED, State
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
@@ -27,6 +29,8 @@ COUNT_S: Final = 2.0
 """How long jobs are counted while a user waits. After that, the count is a lower bound."""
 RECENT_S: Final = 120.0
 """For this long after `as_of`, the current number of matching jobs may stand in for a large count."""
+PLANNED_MAX: Final = 2000
+"""The most jobs, and the most dependents, that the preview of a cancellation or a deletion examines."""
 KEEP_S: Final = 30 * 86_400.0
 """How long an ended bulk action is kept."""
 
@@ -51,15 +55,33 @@ class BulkActions:
         if selected is None:
             return BulkPreview(0, True, as_of, 0 if action is Action.DELETE else None)
         search = JobSearch(self._database, Viewer(actor.tenant))
+        spared = len(await MatchingJobs(self._database, action, selected, actor=actor).spared())
         if action is not Action.DELETE:
-            return BulkPreview(*await self._count(search, selected, now), as_of)
+            count, is_exact = await self._count(search, selected, now)
+            return BulkPreview(max(0, count - spared), is_exact, as_of)
         ended = tuple(state for state in selected.states if state is not State.QUEUED)
         queued, queued_exact = others, others_exact = 0, True
         if State.QUEUED in selected.states:
             queued, queued_exact = await self._count(search, replace(selected, states=(State.QUEUED,)), now)
+            queued = max(0, queued - spared)
         if ended:
             others, others_exact = await self._count(search, replace(selected, states=ended), now)
         return BulkPreview(queued + others, queued_exact and others_exact, as_of, queued)
+
+    async def consequences(
+        self, action: Action, wanted: SearchFilter, *, actor: Actor, as_of: datetime
+    ) -> list[Consequence]:
+        """Returns the consequences of a cancellation or a deletion, as far as the newest open jobs show them."""
+        selected = selection(action, wanted, actor=actor, as_of=as_of)
+        if selected is None or action not in (Action.CANCEL, Action.DELETE) or set(selected.states) <= set(ENDED):
+            return []
+        still_open = replace(selected, states=tuple(state for state in selected.states if state not in ENDED))
+        found = await JobSearch(self._database, Viewer(actor.tenant)).ids(still_open, limit=PLANNED_MAX)
+        jobs = MatchingJobs(self._database, action, selected, actor=actor)
+        known = consequences(await jobs.cancel_plans(found.ids, dependents_max=PLANNED_MAX))
+        if found.next is not None:
+            known.append(Consequence("This preview has checked only the newest jobs. Others may have dependents too"))
+        return known
 
     async def retry_plans(
         self, wanted: SearchFilter, *, actor: Actor, as_of: datetime
@@ -120,6 +142,8 @@ class BulkActions:
             preview.exact,
             KEEP_S,
             to_queue,
+            # An exact count has checked the filter in every job.
+            HIGHEST_ID if wanted.has_fields and not preview.exact else None,
         )
         return bulk_from_row(row)
 
@@ -148,4 +172,5 @@ def bulk_from_row(row: Any) -> BulkAction:
     values["filter"] = SearchFilter.from_plain(json.loads(row["filter"]))
     values["outcomes"] = msgspec.json.decode(row["outcomes"], type=dict[ActionOutcome, int])
     values["skipped"] = msgspec.json.decode(row["skipped"], type=list[ActionResult])
+    values["effects"] = SideEffects(row["dependents"], row["later_dependents"], row["paused"])
     return BulkAction(**values)

@@ -6,7 +6,7 @@ and another runner repeats it.
 
 import asyncio
 import os
-from dataclasses import replace
+from dataclasses import astuple, replace
 from typing import Final
 
 import msgspec
@@ -19,6 +19,8 @@ from rota.queue.admin.io.actions import CHUNK_MAX, JobActions
 from rota.queue.admin.io.bulk import bulk_from_row
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.statements import admin_statements
+from rota.queue.monitor.io.search import EXAMINED_MAX, JobSearch
+from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.search import HIGHEST_ID
 from rota.queue.payloads.codec import cut_text
 
@@ -81,18 +83,31 @@ class BulkRunner:
         if selected is None:
             await self._sql.fetch("end_bulk.sql", bulk.id, None, BulkState.DONE.value, None, None)
             return
-        jobs = MatchingJobs(self._database, selected, actor=bulk.actor)
-        async for chunk in jobs.next_chunks(bulk.action, size=self._chunk, below=bulk.position or HIGHEST_ID):
+        if bulk.unchecked_below is not None:
+            # A job in which a condition cannot be checked makes the search raise.
+            search = JobSearch(self._database, Viewer(bulk.tenant))
+            checked = await search.ids(selected, limit=EXAMINED_MAX, below=bulk.unchecked_below)
+            await self._sql.fetch("check_bulk.sql", bulk.id, bulk.unchecked_below, checked.next)
+            return
+        jobs = MatchingJobs(self._database, bulk.action, selected, actor=bulk.actor)
+        async for chunk in jobs.next_chunks(size=self._chunk, below=bulk.position or HIGHEST_ID):
             async with self._actions.transaction() as transaction:
                 conn = transaction.conn
                 if not await self._sql.fetch("hold_bulk.sql", bulk.id, bulk.position, _json(bulk.outcomes), conn=conn):
                     return
-                results = await jobs.apply_in(transaction, bulk.action, chunk, to_queue=bulk.to_queue)
+                results = await jobs.apply_in(transaction, chunk, to_queue=bulk.to_queue)
                 outcomes, skipped = tally(bulk, results)
+                effects = bulk.effects.plus(results)
                 await self._sql.fetch(
-                    "advance_bulk.sql", bulk.id, chunk.next, _json(outcomes), _json(skipped), conn=conn
+                    "advance_bulk.sql",
+                    bulk.id,
+                    chunk.next,
+                    _json(outcomes),
+                    _json(skipped),
+                    *astuple(effects),
+                    conn=conn,
                 )
-            bulk = replace(bulk, position=chunk.next, outcomes=outcomes, skipped=skipped)
+            bulk = replace(bulk, position=chunk.next, outcomes=outcomes, skipped=skipped, effects=effects)
 
 
 def _json(value: object) -> str:

@@ -26,17 +26,6 @@ class Cancelled:
     batches: set[BatchId]
 
 
-async def read_facts(
-    fetch: Fetch, ids: Iterable[JobId], *, dependents_max: int | None = None
-) -> tuple[list[CancelFacts], list[Dependent]]:
-    """Returns the facts of those jobs that exist, and the nearest of their dependents. By default, those are all."""
-    rows = await fetch("cancel_facts.sql", [*map(str, ids)])
-    jobs = [msgspec.json.decode(row["facts"], type=CancelFacts) for row in rows]
-    still_open = [str(job.id) for job in jobs if job.state not in ENDED]
-    rows = await fetch("open_dependents.sql", still_open, dependents_max) if still_open else []
-    return jobs, [_dependent(row) for row in rows]
-
-
 async def read_cancel_plans(
     fetch: Fetch,
     action: Action,
@@ -45,10 +34,28 @@ async def read_cancel_plans(
     actor: Actor,
     force: bool = False,
     selected_by: SearchFilter | None = None,
+    dependents_max: int | None = None,
 ) -> list[CancelPlan]:
-    """Plans an action on those jobs that exist. `plan_cancels` describes the arguments."""
-    jobs, dependents = await read_facts(fetch, ids)
-    return plan_cancels(action, jobs, dependents, actor=actor, force=force, selected_by=selected_by)
+    """Plans an action on those jobs that exist. `plan_cancels` describes the other arguments.
+
+    `dependents_max` bounds the work for a page.
+    """
+    jobs, dependents = await read_facts(fetch, ids, dependents_max=dependents_max)
+    is_partial = len(dependents) == dependents_max
+    return plan_cancels(
+        action, jobs, dependents, actor=actor, force=force, selected_by=selected_by, is_partial=is_partial
+    )
+
+
+async def read_facts(
+    fetch: Fetch, ids: Iterable[JobId], *, dependents_max: int | None
+) -> tuple[list[CancelFacts], list[Dependent]]:
+    """Returns the facts of those jobs that exist, and their nearest dependents."""
+    rows = await fetch("cancel_facts.sql", [*map(str, ids)])
+    jobs = [msgspec.json.decode(row["facts"], type=CancelFacts) for row in rows]
+    still_open = [str(job.id) for job in jobs if job.state not in ENDED]
+    rows = await fetch("open_dependents.sql", still_open, dependents_max) if still_open else []
+    return jobs, [_dependent(row) for row in rows]
 
 
 async def cancel_jobs(

@@ -7,8 +7,7 @@ from typing import Final, Protocol
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import CHANGES, Action, ActionOutcome, ActionResult, Actor, result_of
-from rota.queue.admin.answers import cancel_results
-from rota.queue.admin.bulk import in_other_states, selection, spared_runs
+from rota.queue.admin.bulk import in_other_states, selection
 from rota.queue.admin.io.actions import CHUNK_MAX, JobActions
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.retries import preview, read_dependents
@@ -85,7 +84,7 @@ class DatabaseJobSource:
     async def retry(self, wanted: SearchFilter, *, choice: StepChoice, dependents: bool) -> list[ActionResult]:
         """Retries all matching jobs, in several transactions."""
         jobs = await self._matching(Action.RETRY, wanted)
-        results = [result async for results in jobs.apply(Action.RETRY, choice=choice) for result in results]
+        results = [result async for results in jobs.apply(choice=choice) for result in results]
         if dependents:
             matching = {result.id for result in results} | await self._in_other_states(Action.RETRY, wanted)
             plans = await preview(self._database, [], dependents=await read_dependents(self._database, matching))
@@ -111,22 +110,21 @@ class DatabaseJobSource:
             # A handler may cancel its own job. It must not be stopped before it reaches the children.
             return await self._database.run_whole(self._cancel_with_children(wanted, reason))
         jobs = await self._matching(Action.CANCEL, wanted)
-        return [result async for results in jobs.apply(Action.CANCEL, reason=reason) for result in results]
+        return [result async for results in jobs.apply(reason=reason) for result in results]
 
     async def _cancel_with_children(self, wanted: SearchFilter, reason: str) -> list[ActionResult]:
         results = await self.cancel(wanted, reason=reason, children=False)
         changed = {result.id for result in results if result.outcome in CHANGES}
         parents = sorted(changed | await self._in_other_states(Action.CANCEL, wanted))
         for start in range(0, len(parents), CHUNK_MAX):
-            states = await self._store.cancel(parents[start : start + CHUNK_MAX], children=True, reason=reason)
-            results += cancel_results(states)
+            chunk = parents[start : start + CHUNK_MAX]
+            results += await JobActions(self._database).cancel_families(chunk, actor=PROGRAM, reason=reason)
         return results
 
     async def _matching(self, action: Action, wanted: SearchFilter) -> MatchingJobs:
         selected = selection(action, wanted, actor=PROGRAM, as_of=await self.clock())
         assert selected is not None, "`for_action` has checked the states"
-        spared = spared_runs(await self._store.passes(), wanted)
-        return MatchingJobs(self._database, selected, actor=PROGRAM, excluded=spared)
+        return MatchingJobs(self._database, action, selected, actor=PROGRAM)
 
     async def _in_other_states(self, action: Action, wanted: SearchFilter) -> set[JobId]:
         if (others := in_other_states(action, wanted)) is None:

@@ -133,6 +133,8 @@ async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
         params.action, map(JobId, params.ids), actor=actor_of(call), to_queue=to_queue
     )
     call.audit["outcomes"] = dict(Counter(result.outcome.value for result in results))
+    if dependents_cancelled := sum(len(result.dependents) for result in results):
+        call.audit["dependents"] = dependents_cancelled
     retried = [result.id for result in results if result.outcome is ActionOutcome.RETRIED]
     dependents = await read_dependents(call.database, retried, tenant=call.user.tenant) if retried else []
     return JobOutcomes([job_outcome(result) for result in results], list(dependents))
@@ -146,7 +148,7 @@ def _retried(params: RetryParams, result: JobOutcome) -> Redirect:
 
 @section.form(run_job_now)
 def _changed(params: JobRef, result: JobOutcome) -> Redirect:
-    return Redirect(message=result.message)
+    return Redirect(message=result.message, tone="warning" if result.is_paused else "success")
 
 
 @section.form(cancel_job)
@@ -166,7 +168,9 @@ def _deleted(params: JobRef, result: JobOutcome) -> Redirect:
 
 @section.form(act_on_jobs)
 def _applied(params: JobSelection, result: JobOutcomes) -> Redirect:
-    return Redirect(message=summary(result.results) + not_retried(result.dependents))
+    message = summary(result.results) + not_retried(result.dependents)
+    has_caveat = any(one.is_paused or not one.changed for one in result.results)
+    return Redirect(message=message, tone="warning" if has_caveat else "success")
 
 
 async def _apply_to_one(
@@ -182,6 +186,8 @@ def reported(call: Call, result: ActionResult) -> JobOutcome:
     """Returns the outcome for one job, or raises a `Problem` if the job was left unchanged."""
     outcome = job_outcome(result)
     call.audit["outcome"] = result.outcome.value
+    if result.dependents:
+        call.audit["dependents"] = len(result.dependents)
     if result.outcome is ActionOutcome.NOT_FOUND:
         raise Problem(404, NO_SUCH_JOB, field="id")
     if not outcome.changed:

@@ -11,13 +11,20 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import actor_of
-from rota.console.models.job_actions import EFFECTS, BulkActionList, BulkActionReport, bulk_report, destination
+from rota.console.models.job_actions import (
+    EFFECTS,
+    BulkActionList,
+    BulkActionPreview,
+    BulkActionReport,
+    bulk_report,
+    destination,
+)
 from rota.console.models.job_filters import JobFilterParams, conditions_of, query_of, search_filter
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.queue.admin.actions import Action
-from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState
+from rota.queue.admin.bulk import BulkAction, BulkState
 from rota.queue.admin.io.bulk import BulkActions
 from rota.queue.admin.io.bulk_runner import BulkRunner
 from rota.queue.monitor.search import SearchFilter
@@ -59,13 +66,15 @@ async def _run_bulk_actions(app: App) -> None:
 
 
 @section.operation("GET", "/bulk-actions/preview", role=Role.OPERATOR)
-async def preview_bulk_action(call: Call, params: NewBulkAction) -> BulkPreview:
-    """Count the jobs that a bulk action would select, without changing any.
+async def preview_bulk_action(call: Call, params: NewBulkAction) -> BulkActionPreview:
+    """Count the jobs that a bulk action would select, and find its consequences, without changing any.
 
     Pass the returned `as_of` when you start the action, so that it leaves newer jobs alone.
     """
-    bulks = BulkActions(call.database)
-    return await bulks.preview(params.action, _filter(call, params), actor=actor_of(call), as_of=params.as_of)
+    bulks, wanted, actor = BulkActions(call.database), _filter(call, params), actor_of(call)
+    counted = await bulks.preview(params.action, wanted, actor=actor, as_of=params.as_of)
+    consequences = await bulks.consequences(params.action, wanted, actor=actor, as_of=counted.as_of)
+    return BulkActionPreview(counted.count, counted.exact, counted.as_of, counted.queued, consequences)
 
 
 @section.operation("POST", "/bulk-actions", role=Role.OPERATOR)
@@ -73,7 +82,8 @@ async def start_bulk_action(call: Call, params: NewBulkAction) -> BulkActionRepo
     """Start an action on all jobs that match a filter. Without a filter, it selects every job that it applies to.
 
     A field that is null or empty is refused. The action runs in the background.
-    For a tenant's user it selects only that tenant's jobs.
+    For a tenant's user it selects only that tenant's jobs. The next run of a schedule in the code is selected only
+    if `kind` names its task.
     """
     bulks = BulkActions(call.database)
     to_queue = destination(params.action, params.to_queue, call.user)

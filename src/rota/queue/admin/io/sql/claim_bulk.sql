@@ -13,4 +13,4 @@ WHERE b.id = (
     FOR UPDATE SKIP LOCKED)
 RETURNING b.id, b.created_at, b.as_of, b.progressed_at, b.ended_at, b.claimed_at, b.total, b.total_exact, b.position,
           b.action, b.state, b.tenant, b.created_by, b.aborted_by, b.claimed_by, b.error, b.filter, b.outcomes,
-          b.skipped, b.to_queue, now() AS now
+          b.skipped, b.to_queue, b.dependents, b.later_dependents, b.paused, b.unchecked_below, now() AS now
