@@ -15,8 +15,9 @@ from rota.queue.periodic import PeriodicRow, removal
 from rota.queue.steps import NEVER
 lazy from rota.cli.queue import audit
 lazy from rota.cli.queue.names import suggestion
+lazy from rota.queue.io.pauses import pauses_holding
 lazy from rota.queue.monitor.passes import next_run_at, remarks_on
-lazy from rota.queue.pause import PauseScope
+lazy from rota.queue.pause import PauseScope, describe_pauses
 
 NONE_FOUND: Final = "No schedules were found. Those of @app.every and @app.cron appear once a worker has started."
 
@@ -56,6 +57,8 @@ async def run(program: App, name: str, *, as_json: bool) -> None:
         terminal.print_json([{"pass": name, "id": str(job_id), "state": state.value}])
         return
     status = "is already running" if state is State.LEASED else "is due now"
+    if state is State.QUEUED and (pauses := (await pauses_holding(store.database, [job_id])).get(job_id)):
+        status = f"is queued, but does not start during {describe_pauses(pauses)}"
     terminal.out.print(terminal.plain(f"{name} {status}: job {job_id}"), soft_wrap=True)
 
 

@@ -77,7 +77,7 @@ Metadata = Annotated[
     ),
 ]
 Yes = Annotated[bool, Option("--yes", "-y", help="Do not ask for confirmation.")]
-DryRun = Annotated[bool, Option("--dry-run", help="Only count the jobs that match the filter.")]
+DryRun = Annotated[bool, Option("--dry-run", help="Show what would happen, and change nothing.")]
 
 
 @dataclass(frozen=True, slots=True)

@@ -358,12 +358,7 @@ function showPage(html) {
 }
 
 async function submit(form, button) {
-  let question = button?.dataset.confirm ?? form.dataset.confirm;
-  const queued = button?.value === "delete" ? form.querySelectorAll("[data-queued]:checked").length : 0;
-  if (queued) question += ` ${queued} of them ${queued === 1 ? "is queued and has" : "are queued and have"} yet to run.`;
-  // The request is fixed now, so that a confirmation acts on what the user clicked.
-  const action = button?.getAttribute("formaction") ?? form.getAttribute("action");
-  const body = new URLSearchParams(new FormData(form, button));
+  const question = button?.dataset.confirm ?? form.dataset.confirm;
   if (form.hasAttribute("aria-busy") || (question && !(await confirmed(question, button?.textContent.trim())))) return;
   clearFormErrors();
   form.setAttribute("aria-busy", "true");

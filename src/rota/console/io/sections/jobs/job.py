@@ -8,6 +8,7 @@ from msgspec import Meta, Raw
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
+from rota.console.io.sections.jobs.cancel_plan import consequences_for_page
 from rota.console.io.sections.jobs.lookup import (
     JobRef,
     actor_of,
@@ -140,6 +141,7 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "may_retry": may_clear_steps(call, details.job),
         "signals": await received_signals(call, details.job) if timeline.total else [],
         "plan": None,
+        "consequences": await consequences_for_page(call, details.job),
         "may_skip": job.blocks_key and may_change(call, details.job),
         "timeline": timeline,
         "chart": step_chart(details.job, timeline.steps),
