@@ -15,6 +15,7 @@ from msgspec import structs
 
 from rota.app import App
 from rota.cli import database_option
+from rota.cli.messages import warn
 from rota.cli.options import Dsn, Json, Schema, duration_option, load_app, name_option, program_name, read_settings
 from rota.cli.parameters import Argument, Option
 from rota.cli.queue import job_flags, job_ids, json_input
@@ -26,6 +27,7 @@ from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.io.native import streams
 from rota.queue.admin.manual import check_kind
+from rota.queue.admin.start_times import has_times, past_start, why_never_runs
 from rota.queue.arguments.after import checked_after
 from rota.queue.client.io.results import Results
 from rota.queue.io.store import Store
@@ -245,6 +247,7 @@ async def _enqueue(
         store = await app._store()
         if not validated:
             await _check_kinds(store, jobs, as_json=as_json)
+        await _check_times(store, jobs, as_json=as_json)
         if predecessors:
             after = [(await job_ids.find(store, text)).id for text in predecessors]
             jobs = [structs.replace(job, after=checked_after([*job.after, *after])) for job in jobs]
@@ -287,6 +290,23 @@ async def _check_kinds(store: Store, jobs: Sequence[NewJob], *, as_json: bool) -
         except EnqueueError as error:
             raise SettingsError(str(error)) from None
     await warn_about_unknown_kinds(store.database, kinds, as_json=as_json)
+
+
+async def _check_times(store: Store, jobs: Sequence[NewJob], *, as_json: bool) -> None:
+    """Refuses a job that would never run, and warns once about a start time that is long past."""
+    timed = [(number, job) for number, job in enumerate(jobs, 1) if has_times(job)]
+    if not timed:
+        return
+    now = await store.clock()
+    warning = None
+    for number, job in timed:
+        where = f"Job {number:,} of the input: " if len(jobs) > 1 else ""
+        if reason := why_never_runs(job, now):
+            raise SettingsError(f"{where}{reason} No job was added.")
+        if warning is None and (remark := past_start(job, now)):
+            warning = where + remark
+    if warning is not None:
+        warn(warning, as_json=as_json)
 
 
 async def _print_result(store: Store, job: Enqueued, *, as_json: bool) -> None:
