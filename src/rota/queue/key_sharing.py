@@ -11,9 +11,12 @@ from rota.model.ids import JobId
 from rota.queue.job import Dedupe, Enqueued, FoundJob, NewJob
 from rota.queue.payloads.losses import Unrestored
 
-KEY_ADVICE: Final = (
-    "Keys are global: put the tenant in the key, or give every enqueue of shared work tenant=rota.NO_TENANT"
-)
+KEY_CONSTRAINT: Final = "key_of_tenant"
+"""The constraint that the SQL function `refuse_key` names in its error. Its SQLSTATE is that of any invalid option."""
+
+
+class KeyInUse(EnqueueError):
+    """The unique key of an enqueue belongs to a job that its tenant cannot share."""
 
 
 class KeyUser(NamedTuple):
@@ -43,8 +46,9 @@ def key_in_use(key: str, tenant: str | None) -> str:
     own = "no tenant" if tenant is None else f"the tenant {json.dumps(tenant, ensure_ascii=False)}"
     other = "a tenant" if tenant is None else "another tenant, or for none"
     return (
-        f"has {own}, but its key {json.dumps(key, ensure_ascii=False)} is in use for {other}. {KEY_ADVICE}. Jobs that "
-        "inherit their tenants share a key only if they pass the same arguments, including those that have a default"
+        f"has {own}, but its key {json.dumps(key, ensure_ascii=False)} is in use for {other}. Keys are global: put the "
+        "tenant in the key, or give every enqueue of shared work tenant=rota.NO_TENANT. Jobs that inherit their "
+        "tenants share a key only if they pass the same arguments, including those that have a default"
     )
 
 

@@ -288,7 +288,7 @@ CREATE CONSTRAINT TRIGGER priority_requested AFTER INSERT ON :"schema".key_holds
 -- that tenant can read the error, so it says nothing about the other job.
 CREATE FUNCTION :"schema".refuse_key(number bigint, key text, tenant text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', CONSTRAINT = 'key_of_tenant', MESSAGE = format(
         'rota: job %s of this enqueue has %s, but its key %s is in use for %s. Keys are global: put the tenant in the key, '
         'or give every enqueue of shared work tenant=rota.NO_TENANT. Jobs that inherit their tenants share a key only if '
         'they pass the same arguments, including those that have a default',

@@ -14,7 +14,7 @@ from celery import _state
 
 from rota.app import App
 from rota.contrib.celery.address import Address, Options, place_of, read
-from rota.errors import DatabaseAway, EnqueueError, SettingsError
+from rota.errors import DatabaseAway, SettingsError
 from rota.formats.dsn import is_broker_url
 from rota.io.importing import import_app
 from rota.io.postgres import framework
@@ -26,7 +26,7 @@ from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings.django_setting import django_settings_module
 from rota.settings.loading import broker_address, load
 from rota.worker.io.execution.current import CURRENT
-lazy from rota.queue.key_sharing import KEY_ADVICE
+lazy from rota.queue.key_sharing import KeyInUse
 
 OUTAGE_S: Final = 300.0
 """How long a task or a schedule waits for an unavailable database: the default lease."""
@@ -140,9 +140,9 @@ class Broker:
             if not (next(calls) and self.fetch("was_sent.sql", job._execution_id, queue, job.payload)):
                 try:
                     self.app.sync.enqueue(job, conn=conn)
-                except EnqueueError as error:
+                except KeyInUse:
                     # The parts of a chord can have different tenants, and one of them has sent this message.
-                    if keys is None or conn is not None or KEY_ADVICE not in str(error):
+                    if keys is None or conn is not None:
                         raise
 
         return self._call(add) if conn is None else add()

@@ -11,7 +11,7 @@ from rota.model.ids import JobId
 from rota.model.stored_options import COLUMNS, TIMEOUT_S_MAX, TIMEOUT_S_MIN
 from rota.queue.arguments.validation import DELAY_S_MAX
 from rota.queue.job import Dedupe, Enqueued, FoundJob, JobRow, NewJob, OnDuplicate, Scope, State
-from rota.queue.key_sharing import KeyUser, key_in_use
+from rota.queue.key_sharing import KeyInUse, KeyUser, key_in_use
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.duplicates import MemoryDuplicates, after_duplicate, deadline, due_at
 from rota.queue.memory.placeholders import placeholder_for
@@ -67,7 +67,7 @@ class MemoryEnqueue:
         for number, job in enumerate(jobs, 1):
             error = _validation_error(job) or self._after_error(job)
             if error is not None:
-                raise EnqueueError(f"rota: job {number} of this enqueue {error}")
+                raise KeyInUse(f"rota: job {number} of this enqueue {error}")
         self._check_tenants(jobs, at, ending)
         self.duplicates.check_merged(jobs)
 

@@ -11,7 +11,7 @@ the original as their cause: an invalid job (`EnqueueError`) and a missing schem
 
 import importlib
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from datetime import timezone
 from functools import partial
@@ -21,6 +21,7 @@ from uuid import UUID
 from rota.errors import EnqueueError, PayloadError, SchemaError
 from rota.io.postgres import framework
 from rota.queue.client.placeholders import by_name, named, numbered
+from rota.queue.key_sharing import KEY_CONSTRAINT, KeyInUse
 from rota.queue.payloads.merging import MERGE_TOO_LARGE
 
 Row = Mapping[str, Any]
@@ -116,6 +117,8 @@ def uses_utf8(conn: Any) -> bool:
 def translate_error(error: BaseException, *, schema: str) -> EnqueueError | PayloadError | SchemaError | None:
     """Translates any library's error into Rota's. Returns None if the error should propagate unchanged."""
     state, message = _state_and_message(error)
+    if is_key_conflict(error):
+        return KeyInUse(message)
     if state == _INVALID_PARAMETER and message.startswith("rota: "):
         return PayloadError(message) if MERGE_TOO_LARGE in message else EnqueueError(message)
     # The message may be in any language, but it names the missing object. Check that it is ours, because a trigger of
@@ -128,18 +131,30 @@ def translate_error(error: BaseException, *, schema: str) -> EnqueueError | Payl
     return None
 
 
+def is_key_conflict(error: BaseException) -> bool:
+    """Returns whether any library's error is that of the SQL function `refuse_key`."""
+    fields = (getattr(inner, "diag", inner) for inner in _causes(error))
+    return any(getattr(one, "constraint_name", None) == KEY_CONSTRAINT for one in fields)
+
+
 def _state_and_message(error: BaseException) -> tuple[str | None, str]:
-    """Returns the SQLSTATE and message of the innermost error that has one. SQLAlchemy and Django wrap errors."""
+    """Returns the SQLSTATE and message of the innermost error that has one."""
     state, message = None, ""
-    inner: BaseException | None = error
-    while inner is not None:
+    for inner in _causes(error):
         found = getattr(inner, "sqlstate", None) or getattr(inner, "pgcode", None)
         if isinstance(found, str):
             state = found
             message = getattr(getattr(inner, "diag", None), "message_primary", None) or str(inner).partition("\n")[0]
+    return state, message
+
+
+def _causes(error: BaseException) -> Iterator[BaseException]:
+    """Yields an error and those that it wraps, as SQLAlchemy and Django do."""
+    inner: BaseException | None = error
+    while inner is not None:
+        yield inner
         cause = getattr(inner, "orig", None) or inner.__cause__
         inner = None if cause is inner else cause  # The pool raises a data error from itself.
-    return state, message
 
 
 async def _on_asyncpg(conn: Any, text: str, args: Sequence[Any]) -> list[Any]:

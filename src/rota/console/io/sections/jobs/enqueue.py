@@ -21,11 +21,12 @@ from rota.model.stored_options import COLUMNS, with_fields
 from rota.queue.admin.actions import is_built_in
 from rota.queue.admin.details import JobDetails
 from rota.queue.admin.manual import check_kind
+from rota.queue.admin.start_times import has_times, past_start, why_never_runs
 from rota.queue.arguments.option_fields import JOB_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
+from rota.queue.client.io.adapters import is_key_conflict
 from rota.queue.io.store import Store
-from rota.queue.job import JobRow
-from rota.queue.key_sharing import KEY_ADVICE
+from rota.queue.job import JobRow, NewJob
 from rota.queue.payloads.edits import edited
 from rota.queue.payloads.noted import noted
 
@@ -40,6 +41,7 @@ class ManualJob(Params, frozen=True, kw_only=True):
     """A job to enqueue. Masks stand for the hidden values of `hidden_from`, a job of its task and tenant.
 
     The new job also gets the queue, the order key and the key limit of that job, unless it has its own.
+    `refuse_past_start` refuses a `run_after` of more than five minutes ago, as the console's form does.
     """
 
     kind: Name
@@ -49,13 +51,18 @@ class ManualJob(Params, frozen=True, kw_only=True):
     delay_s: Seconds | None = None
     timeout_s: Seconds | None = None
     hidden_from: UUID | None = None
+    refuse_past_start: bool = False
 
 
-class EnqueuedJob(Struct, frozen=True):
-    """The job that was enqueued. If `created` is false, it is the existing job with the same key."""
+class EnqueuedJob(Struct, frozen=True, omit_defaults=True):
+    """The job that was enqueued. If `created` is false, it is the existing job with the same key.
+
+    `warning` points out a start time that is long past.
+    """
 
     id: UUID
     created: bool
+    warning: str | None = None
 
 
 class EnqueuePageParams(Params, frozen=True, kw_only=True):
@@ -71,7 +78,8 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
 
     `kind` is the name of the task. If the console's app has that task, the payload must fit its parameters. The job of
     a tenant's user belongs to that tenant, and such a user cannot set keys or metadata. Schedules in the code are
-    refused, and so are Rota's own tasks, whose names begin with `rota.`.
+    refused, and so are Rota's own tasks, whose names begin with `rota.`. So is a job that would expire before it
+    can start.
     """
     tenant = params.tenant or call.user.tenant
     if not call.user.owns(tenant):
@@ -95,13 +103,14 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     for field, job_id in (("parent_id", job.parent_id), *(("after", one) for one in job.after)):
         if job_id is not None and not call.user.owns((await find_job(call, job_id, field=field)).job.tenant):
             raise Problem(403, f"You can name only jobs of the tenant {call.user.tenant}.", field=field)
+    warning = await _check_times(call, job, refuse_past_start=params.refuse_past_start)
     try:
         enqueued = await Store(call.database).enqueue(job)
     except asyncpg.DataError as error:
-        field = "dedupe_key" if KEY_ADVICE in str(error) else "payload"
+        field = "dedupe_key" if is_key_conflict(error) else "payload"
         raise Problem(400, str(error).removeprefix("rota: "), field=field) from None
     call.audit["id"] = str(enqueued.id)
-    return EnqueuedJob(enqueued.id, enqueued.created)
+    return EnqueuedJob(enqueued.id, enqueued.created, warning if enqueued.created else None)
 
 
 @section.form(enqueue_job)
@@ -143,6 +152,19 @@ async def offered_kinds(call: Call) -> list[str]:
     declared = payload_types(call) if call.user.tenant is None else {}
     kinds = {*declared, *(count.kind for count in await job_counts(call))} - await _pass_names(call)
     return sorted(one for one in kinds if not is_built_in(one))
+
+
+async def _check_times(call: Call, job: NewJob, *, refuse_past_start: bool) -> str | None:
+    """Raises `Problem` for times that cannot be meant, and returns any warning about them."""
+    if not has_times(job):
+        return None
+    now = await Store(call.database).clock()
+    if reason := why_never_runs(job, now):
+        raise Problem(400, reason, field="expires_at")
+    warning = past_start(job, now)
+    if warning and refuse_past_start:
+        raise Problem(400, f"{warning} Correct it, or leave it empty to start now.", field="run_after")
+    return warning
 
 
 def _kept_by_copy(job: JobRow | None) -> dict[str, Any]:
