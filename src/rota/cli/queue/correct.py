@@ -1,7 +1,7 @@
 """`rota jobs correct`: retries a job with another payload."""
 
 import asyncio
-from typing import Annotated
+from typing import Annotated, Final
 
 import msgspec
 from click.exceptions import Exit
@@ -13,17 +13,26 @@ from rota.cli.queue import audit, json_input
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.retries import KeepSignals, checked_choice
 from rota.cli.queue.running import opened_app
-from rota.errors import PayloadError, SettingsError, StepError
+from rota.errors import PayloadError, SettingsError
 from rota.formats.textfiles import TextFileError, read_text
 from rota.io import terminal
 from rota.io.actor import current_actor
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, Actor
+from rota.queue.admin.correction import Missing
 from rota.queue.admin.hidden_fields import HiddenFields
-from rota.queue.admin.io.actions import JobActions
+from rota.queue.admin.io import correction
 from rota.queue.admin.io.masks import JobMasks
+from rota.queue.admin.io.retries import read_dependents
 from rota.queue.admin.manual import NOT_ENDED, NOT_ORDINARY, is_ordinary
-from rota.queue.history.retry_plan import StepChoice
+from rota.queue.history.retry_plan import StepChoice, listed
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX
+
+_ADVICE: Final = {
+    Missing.STEP_CHOICE: "Add --restart, --from-step NAME or --keep-steps.",
+    Missing.NOTHING_UNDONE: (
+        "Use --restart, or --from-step with the first step that was undone. If none was, add --nothing-undone."
+    ),
+}
 
 
 def correct(  # noqa: PLR0917 - the options of a command
@@ -34,6 +43,9 @@ def correct(  # noqa: PLR0917 - the options of a command
         str | None, Option("--from-step", help="Run this step and all later ones again.", metavar="NAME")
     ] = None,
     keep_steps: Annotated[bool, Option("--keep-steps", help="Continue with the steps' old results.")] = False,
+    nothing_undone: Annotated[
+        bool, Option("--nothing-undone", help="With --keep-steps, confirm that no step has undone another.")
+    ] = False,
     keep_signals: KeepSignals = False,
     as_json: Json = False,
     dsn: Dsn = None,
@@ -41,7 +53,8 @@ def correct(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """Replace the payload of a failed, cancelled or expired job, and retry it. The old payload is not kept.
 
-    A job with steps needs one of --restart, --from-step and --keep-steps.
+    A job with steps needs one of --restart, --from-step and --keep-steps. A job that was not due yet keeps its start
+    time.
     """
     if [restart, keep_steps, from_step is not None].count(True) > 1:
         raise SettingsError("Give only one of --restart, --from-step and --keep-steps.")
@@ -53,21 +66,24 @@ def correct(  # noqa: PLR0917 - the options of a command
             job = await find(await program._store(), job_id)
             if not is_ordinary(job):
                 raise SettingsError(NOT_ORDINARY)
+            database, actor = await program._database(), Actor(current_actor(), None)
             # The payload may have been copied from the console.
-            masks = JobMasks.on(await program._database(), HiddenFields(program.settings.console_hidden_fields))
+            masks = JobMasks.on(database, HiddenFields(program.settings.console_hidden_fields))
             restored = (await masks.of_task(job.kind)).restore(text, job.payload or "")
             try:
-                actions = JobActions(await program._database())
-                result = await actions.correct(job.id, restored, choice, actor=Actor(current_actor(), None))
-            except StepError as error:
-                raise SettingsError(f"{error} Add --restart, --from-step NAME or --keep-steps.") from None
+                result = await correction.correct(
+                    database, job.id, restored, choice, actor=actor, nothing_undone=nothing_undone
+                )
+            except correction.Undecided as error:
+                raise SettingsError(f"{error} {_ADVICE[error.missing]}") from None
+            if result.outcome in (ActionOutcome.RETRIED, ActionOutcome.NEEDS_CHOICE):
+                for note in result.notes:
+                    warn(note, as_json=as_json)
             if result.outcome is ActionOutcome.RETRIED:
                 details = {"id": str(job.id), "restart": restart, "from_step": from_step, "keep_steps": keep_steps}
                 await audit.record(program, "correct_job", details, as_json=as_json)
-                for note in result.notes:
-                    warn(note, as_json=as_json)
-                if job.dedupe_key:
-                    warn(f"The job keeps its uniqueness key, {job.dedupe_key}.", as_json=as_json)
+                if dependents := await read_dependents(database, [job.id]):
+                    warn(f"Dependents not retried: {listed('job', dependents)}.", as_json=as_json)
         reasons = REFUSALS | {ActionOutcome.QUEUED: NOT_ENDED}
         refusal = reasons.get(result.outcome)
         if as_json:

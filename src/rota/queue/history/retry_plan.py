@@ -27,6 +27,7 @@ from rota.queue.steps import CANCELLED, FAILED, NEVER, WAITING, Step, StepState,
 
 NAMES_SHOWN: Final = 3
 """The most steps or jobs that one sentence names."""
+PROGRESS_CLEARED: Final = "Its progress is cleared."
 APPLIED: Final = (RetryOutcome.QUEUED, RetryOutcome.CANCELLED)
 """The outcomes with which a job is requeued."""
 
@@ -34,13 +35,15 @@ APPLIED: Final = (RetryOutcome.QUEUED, RetryOutcome.CANCELLED)
 class StepChoice(Struct, frozen=True):
     """The operator's choice: to clear a step and all later ones, to clear all steps, or to keep them all.
 
-    With `keep_signals`, the waits that are cleared receive their signals again.
+    With `keep_signals`, the waits that are cleared receive their signals again. With `keep_start`, a job that was not
+    due yet keeps its start time and its deadline.
     """
 
     from_step: str | None = None
     restart: bool = False
     keep_steps: bool = False
     keep_signals: bool = False
+    keep_start: bool = False
 
     @property
     def clears(self) -> bool:
@@ -253,6 +256,11 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         changes = structs.replace(changes, run_after=job.run_after)
     if job.ended_with_dependency and (is_dependent or outcome is RetryOutcome.CANCELLED):
         changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
+    if choice.keep_start and _is_early(job):
+        changes = structs.replace(changes, run_after=job.run_after)
+        # A deadline before the start would only let it expire again.
+        if job.expires_at is None or job.expires_at > job.run_after:
+            changes = structs.replace(changes, expires_at=job.expires_at, expires_s=job.expires_s)
 
     # Without a choice, the plan names the signals that a restart would discard.
     advises_restart = outcome is RetryOutcome.NEEDS_CHOICE and not (is_outdated or late_winners)
@@ -393,7 +401,7 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
     if late := [name for name in _removed_signals(job, steps) if name in steps.lost_waits]:
         yield f"It discards {_all_listed('signal', late)}, which arrived after the race was decided."
     if plan.changes.clears_progress:
-        yield "Its progress is cleared."
+        yield PROGRESS_CLEARED
     if job.may_have_run_again and steps.clears_from is not None:
         yield "Its progress stays, because an older release has not stored which work reported it."
     if plan.newer is not None:
@@ -406,8 +414,13 @@ def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
         )
 
 
+def _is_early(job: RetryFacts) -> bool:
+    """Returns whether a job has ended before a start time that is still to come."""
+    return job.state in ENDED and job.epoch == 0 and job.now < job.run_after < NEVER
+
+
 def _time_notes(job: RetryFacts, changes: RetryChanges) -> Iterator[str]:
-    if job.state in ENDED and job.epoch == 0 and job.now < job.run_after < NEVER:
+    if _is_early(job):
         if changes.run_after is None:
             yield f"It was due at {viewer_time.full(job.run_after)}, but runs at once."
         else:

@@ -29,6 +29,15 @@ class Fetch(Protocol):
         ...
 
 
+async def read_facts(
+    fetch: Fetch, ids: Sequence[JobId], from_step: str | None = None, *, now: datetime | None = None
+) -> list[RetryFacts]:
+    """Returns the facts about those jobs that exist."""
+    rows = await fetch("retry_facts.sql", [*map(str, ids)], from_step, now)
+    # The hook reads the subclass that freezegun puts in place of `datetime`.
+    return [msgspec.json.decode(row["facts"], type=RetryFacts, dec_hook=from_json) for row in rows]
+
+
 async def read_plans(
     fetch: Fetch,
     ids: Sequence[JobId],
@@ -39,9 +48,7 @@ async def read_plans(
     now: datetime | None = None,
 ) -> dict[JobId, RetryPlan]:
     """Plans the retry of those jobs that exist. `plan_retries` describes the arguments."""
-    rows = await fetch("retry_facts.sql", [*map(str, ids)], choice.from_step, now)
-    # The hook reads the subclass that freezegun puts in place of `datetime`.
-    jobs = [msgspec.json.decode(row["facts"], type=RetryFacts, dec_hook=from_json) for row in rows]
+    jobs = await read_facts(fetch, ids, choice.from_step, now=now)
     plans = plan_retries(jobs, choice, dependents=set(dependents), by_filter=by_filter)
     missing = set(ids).intersection(dependents).difference(plans)
     for row in await fetch("deleted_dependents.sql", [*map(str, missing)]) if missing else []:
