@@ -49,9 +49,9 @@ async def test_waiting_jobs_say_what_they_wait_for_and_have_no_due_time(jobs, ro
 @pytest.mark.ci
 async def test_a_signal_is_sent_once_and_a_misspelled_name_causes_a_warning(jobs, rota):
     job_id = await jobs.awaiting_approval()
-    assert "Did you mean approval?" in rota("jobs", "signal", job_id, "aproval")
+    assert "Did you mean 'approval'?" in rota("jobs", "signal", job_id, "aproval")
     assert "No such option: --jsno" in rota("jobs", "signal", job_id, "approval", "--jsno", status=2)
-    assert "value -5, and continues" in rota("jobs", "signal", job_id, "approval", "-5")
+    assert "Value: -5" in rota("jobs", "signal", job_id, "approval", "-5")
     assert json.loads(rota("jobs", "signal", job_id, "approval", "--json", status=1))["sent"] is False
     rota("jobs", "signal", job_id, "code", "42", "--text")
     rota("jobs", "signal", job_id, "shift", "-2h")

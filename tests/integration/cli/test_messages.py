@@ -19,11 +19,11 @@ async def test_messages_and_signals_are_sent_by_id_or_by_key(jobs, rota):
     await run.receive("turn-0", "chat")
     await run.suspend("turn-0")
     assert "waiting for a message without a timeout" in rota("doctor", status=1)
-    assert "Did you mean chat?" in rota("jobs", "send", run.id, "caht", "-5")
+    assert "Did you mean 'chat'?" in rota("jobs", "send", run.id, "caht", "-5")
     once = ("jobs", "send", "--key", "chat-7", "chat", "Hello", "--idempotency-key", "k")
-    assert '"Hello", and continues' in rota(*once)
+    assert 'Value: "Hello"' in rota(*once)
     assert json.loads(rota(*once, "--json", status=1))["sent"] is False
-    assert f"{run.id} got the signal go" in rota("jobs", "signal", "--key", "chat-7", "go")
+    assert f"{run.id}: The signal 'go' is stored" in rota("jobs", "signal", "--key", "chat-7", "go")
     (report,) = json.loads(rota("jobs", "show", run.id, "--json"))
     assert [(one["name"], one["value"]) for one in report["messages"]] == [("caht", -5), ("chat", "Hello")]
 

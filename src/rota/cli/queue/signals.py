@@ -17,20 +17,19 @@ from rota.io import terminal
 from rota.queue.arguments.validation import as_uuid
 from rota.queue.payloads.codec import check_text, readable
 lazy from rota.app import App
-lazy from rota.cli.messages import warn
 lazy from rota.cli.queue import json_input
 lazy from rota.cli.queue.job_ids import find, holder_of
 lazy from rota.cli.queue.running import opened_app
 lazy from rota.formats.textfiles import TextFileError, read_text
+lazy from rota.queue.admin.io import sending
+lazy from rota.queue.admin.sending import VERDICT_WAIT_S, Effect, SendResult
 lazy from rota.queue.arguments.signals import encode_message, encode_signal
 lazy from rota.queue.job import JobRow
-lazy from rota.queue.monitor.io.waits import WaitQueries
-lazy from rota.queue.monitor.waits import WaitType, similar_name
+lazy from rota.queue.monitor.waits import WaitType
 lazy from rota.queue.steps import RESULT_BYTES_MAX
 lazy from rota.settings import shortened
 
 STANDARD_INPUT: Final = "-"
-NAMES_SHOWN: Final = 5
 _CONSTANTS: Final = {"true": True, "false": False, "null": None, "none": None}
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 
@@ -58,14 +57,17 @@ def signal(  # noqa: PLR0917 - the options of a command
     """Send a signal to a job: rota jobs signal ID approval '{"by": "ann"}'
 
     If the job is not waiting for the signal yet, it is stored until then. A job takes one signal of each name. A second
-    one changes nothing, and the command exits with status 1.
+    one changes nothing, and the command exits with status 1. So it does if the task rejects the value within two
+    seconds.
     """
     job_id, name, value = _arguments([job_id, name, value], key=key, as_text=as_text)
     sent = True if value is None else _value(value, "signal", as_text=as_text)
 
     async def run() -> None:
         async with _recipient(job_id, key, dsn=dsn, schema=schema) as (program, job):
-            await _send(program, job, name, sent, as_json=as_json)
+            text = _checked(sent, lambda rounded: encode_signal(name, rounded))
+            result = await _send(program, job, WaitType.SIGNAL, name, text)
+        _report(job, name, sent, result, as_json=as_json)
 
     asyncio.run(run())
 
@@ -88,7 +90,7 @@ def send(  # noqa: PLR0917 - the options of a command
     """Send a message to a job: rota jobs send ID chat 'Hello'
 
     The job receives the messages of a name in order, each once. If --idempotency-key marks the message as a duplicate,
-    nothing is sent, and the command exits with status 1.
+    nothing is sent, and the command exits with status 1. So it does if the task rejects the value within two seconds.
     """
     job_id, name, value = _arguments([job_id, name, value], key=key, as_text=as_text)
     if value is None:
@@ -97,14 +99,9 @@ def send(  # noqa: PLR0917 - the options of a command
 
     async def run() -> None:
         async with _recipient(job_id, key, dsn=dsn, schema=schema) as (program, job):
-            awaited = await _awaited(program, job, WaitType.MESSAGE)
             text = _checked(sent, lambda rounded: encode_message(name, rounded, idempotency_key))
-            store = await program._store()
-            is_new = await store.steps.send(job.id, name, text, idempotency_key)
-        outcome = _got("message", name, sent, awaited)
-        if not is_new:
-            outcome = f"has already been sent {name} with this key"
-        _report(job, name, sent, outcome, awaited, is_new=is_new, as_json=as_json)
+            result = await _send(program, job, WaitType.MESSAGE, name, text, key=idempotency_key)
+        _report(job, name, sent, result, as_json=as_json)
 
     asyncio.run(run())
 
@@ -180,21 +177,12 @@ def _read_input(what: str) -> str:
     return text.removesuffix("\n").removesuffix("\r")
 
 
-async def _awaited(program: App, job: JobRow, wait_type: WaitType) -> list[str]:
-    """Returns the names of the signals or the messages that a job is waiting for."""
-    waits = await WaitQueries(await program._database()).waits([job])
-    return [wait.name for wait in waits.get(job.id, ()) if wait.type is wait_type and wait.name is not None]
-
-
-async def _send(program: App, job: JobRow, name: str, value: Any, *, as_json: bool) -> None:
-    awaited = await _awaited(program, job, WaitType.SIGNAL)
-    text = _checked(value, lambda rounded: encode_signal(name, rounded))
-    store = await program._store()
-    is_new = await store.steps.signal(job.id, name, text)
-    outcome = _got("signal", name, value, awaited)
-    if not is_new:
-        outcome = f"already has the signal {name}, whose value was not changed"
-    _report(job, name, value, outcome, awaited, is_new=is_new, as_json=as_json)
+async def _send(
+    program: App, job: JobRow, wait_type: WaitType, name: str, text: str, *, key: str | None = None
+) -> SendResult:
+    database = await program._database()
+    plan = await sending.plan_send(database, job.id, wait_type, name)
+    return await sending.send(database, job.id, plan, text, key=key, wait_s=VERDICT_WAIT_S)
 
 
 def _checked(value: Any, check: Callable[[Any], str]) -> str:
@@ -207,26 +195,16 @@ def _checked(value: Any, check: Callable[[Any], str]) -> str:
     return text
 
 
-def _got(what: str, name: str, value: Any, awaited: list[str]) -> str:
-    shown = shortened(msgspec.json.encode(value).decode())
-    outcome = f"got the {what} {name} with the value {shown}"
-    if name in awaited:
-        return f"{outcome}, and continues"
-    return f"{outcome}; it is stored until the job waits for it"
-
-
-def _report(
-    job: JobRow, name: str, value: Any, outcome: str, awaited: list[str], *, is_new: bool, as_json: bool
-) -> None:
+def _report(job: JobRow, name: str, value: Any, result: SendResult, *, as_json: bool) -> None:
     if as_json:
-        terminal.print_json({"id": str(job.id), "name": name, "value": value, "sent": is_new})
+        report = {"id": str(job.id), "name": name, "value": value, "sent": result.sent}
+        terminal.print_json(report | {"effect": result.effect.value, "message": result.message})
     else:
-        terminal.out.print(terminal.plain(f"{job.id} {outcome}"), soft_wrap=True)
-    if not is_new:
+        terminal.out.print(terminal.plain(f"{job.id}: {result.message}"), soft_wrap=True)
+        if result.sent:
+            # The shell and the rules for VALUE may have made it another type than the user meant.
+            terminal.out.print(
+                terminal.plain(f"Value: {shortened(msgspec.json.encode(value).decode())}"), soft_wrap=True
+            )
+    if result.effect in (Effect.DUPLICATE, Effect.REJECTED):
         raise Exit(1)
-    if awaited and name not in awaited:
-        close = similar_name(name, awaited)
-        message = f"The job is waiting for {', '.join(awaited[:NAMES_SHOWN])}, not for {name}."
-        if close is not None:
-            message += f" Did you mean {close}?"
-        warn(message, as_json=as_json)

@@ -11,6 +11,8 @@ from rota.cli.parameters import Argument
 from rota.cli.queue.job_ids import find
 from rota.cli.queue.running import opened_app
 from rota.io import terminal
+from rota.queue.admin.sending import describe_wake
+from rota.queue.io.pauses import pauses_holding
 from rota.queue.job import ENDED, JobRow
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.waits import describe_waits
@@ -37,8 +39,11 @@ def wake(
             woken = await program.wake(job.id, name)
             if as_json:
                 terminal.print_json({"id": str(job.id), "name": name, "woken": woken})
+            elif woken:
+                pauses = await pauses_holding(await program._database(), [job.id])
+                terminal.out.print(terminal.plain(f"{job.id}: {describe_wake(pauses.get(job.id, ()))}"), soft_wrap=True)
             else:
-                outcome = "was woken, and continues" if woken else await _why_not(program, job, name)
+                outcome = await _why_not(program, job, name)
                 terminal.out.print(terminal.plain(f"{job.id} {outcome}"), soft_wrap=True)
             return woken
 

@@ -33,4 +33,4 @@ async def skip_job(call: Call, params: JobRef) -> SkipOutcome:
 
 @section.form(skip_job)
 def _skipped(params: JobRef, result: SkipOutcome) -> Redirect:
-    return Redirect(message=result.message)
+    return Redirect(message=result.message, tone="success" if result.skipped else "warning")
