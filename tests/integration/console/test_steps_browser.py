@@ -42,13 +42,12 @@ async def test_following_the_graph_sending_a_signal_and_retrying_from_a_step(sit
         await graph.get_by_role("link", name="part-3").click()
         await expect(page.locator("#summary")).to_contain_text("part-3 is broken")
         await graph.get_by_role("link", name="parent").click()
-        await expect(page.get_by_label("Signal name")).to_have_value("approval")
-        await page.get_by_label("Value").fill("yes")
+        await page.get_by_label("Value for approval").fill("yes")
         await button(page, "Send signal").click()
         await expect(page.get_by_role("alert")).to_contain_text("Invalid “Value")
-        await page.get_by_label("Value").fill('"yes"')
+        await page.get_by_label("Value for approval").fill('"yes"')
         await button(page, "Send signal").click()
-        await expect(page.locator("#notices")).to_have_text("The signal 'approval' was sent, and the job continues.")
+        await expect(page.locator("#notices")).to_contain_text("The signal 'approval' was sent")
         with pytest.raises(rota.JobFailed):
             await app.result(film, timeout_s=WAIT_S)
 
@@ -131,5 +130,5 @@ async def test_sending_messages(site):
         await check_page(page, "job-messages")
         await page.locator("#message").get_by_label("Value").fill('"Bye"')
         await button(page, "Send message").click()
-        await expect(page.locator("#notices")).to_have_text("The message 'chat' was sent.")
+        await expect(page.locator("#notices")).to_contain_text("The message 'chat' was sent")
         assert await app.result(job, timeout_s=WAIT_S) == ["Hello", "Bye"]

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from rota.errors import DatabaseAway, StepError
+from rota.errors import DatabaseAway
 from rota.io.postgres.database import Connection, Database
 from rota.model.ids import BatchId, JobId
 from rota.queue.admin.actions import (
@@ -42,8 +42,6 @@ from rota.queue.io.store import Store
 from rota.queue.job import RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
 lazy from rota.queue.monitor.waits import Waiting
-lazy from rota.queue.payloads.edits import edited
-lazy from rota.queue.payloads.noted import noted, notes_of
 
 LOCK_WAITS_S: Final = (0.0, 0.02, 0.1, 0.3, 0.6)
 """The pause before each attempt to lock the jobs. Workers hold a row for milliseconds.
@@ -141,29 +139,6 @@ class JobActions:
             async with self.transaction() as transaction:
                 results += await self.apply_in(transaction, Action.RETRY, chunk, actor=actor, are_dependents=True)
         return results
-
-    async def correct(self, job_id: JobId, payload: str, choice: StepChoice, *, actor: Actor) -> ActionResult:
-        """Retries an ended job with another payload. If the job is not retried, its payload stays.
-
-        Args:
-            job_id: The job.
-            payload: Validated JSON text.
-            choice: What becomes of the steps. Only `keep_steps` keeps the progress, which comes from the old payload.
-            actor: The user.
-
-        Raises:
-            StepError: The job has steps, and the choice does not say what becomes of them. Nothing was changed.
-        """
-        keep_steps, unrefused = choice.keep_steps, structs.replace(choice, keep_steps=True)
-        async with self.transaction() as transaction:
-            (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=unrefused)
-            if result.outcome is ActionOutcome.RETRIED:
-                (job,) = await self._queue_sql.fetch("show.sql", job_id, job_id, 1, conn=transaction.conn)
-                notes = notes_of(edited(noted(job["payload"], job["_payload_notes"]), payload))
-                (row,) = await self._sql.fetch("correct.sql", job_id, payload, keep_steps, notes, conn=transaction.conn)
-                if row["has_steps"] and not (keep_steps or choice.clears):
-                    raise StepError("The job has steps that ran with the old payload.")
-            return result
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[ActionTransaction]:

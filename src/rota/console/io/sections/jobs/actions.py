@@ -9,10 +9,12 @@ from msgspec import Meta, structs
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of
+from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of, find_own_job
 from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination, job_outcome, not_retried, summary
+from rota.console.models.job_versions import check_version
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
+from rota.console.stale_forms import Seen
 from rota.console.views import Redirect
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
@@ -52,6 +54,7 @@ class RetryParams(JobRef, frozen=True, kw_only=True):
     keep_steps: bool = False
     dependents: bool = False
     keep_signals: bool = False
+    seen: Seen | None = None
 
     @property
     def choice(self) -> StepChoice:
@@ -82,6 +85,8 @@ async def retry_job(call: Call, params: RetryParams) -> JobOutcome:
 
     `dependents` also retries its cancelled dependents and failed parents, if they can continue.
     """
+    if params.seen is not None:
+        check_version(params.seen, await find_own_job(call, params.id))
     actions, actor = JobActions(call.database), actor_of(call)
     result = await actions.retry(JobId(params.id), params.choice, actor=actor)
     if result.outcome is ActionOutcome.NO_SUCH_STEP:

@@ -22,7 +22,9 @@ from rota.console.io.sections.jobs.lookup import (
 from rota.console.io.sections.jobs.retry_plan import plan_values, received_signals
 from rota.console.io.sections.jobs.steps import RESULT_CHARS_SHOWN
 from rota.console.job_graph import in_columns, in_rows
+from rota.console.models.answers import answer_forms
 from rota.console.models.job_log import log_row
+from rota.console.models.job_versions import version_of
 from rota.console.models.jobs import JobInFull, JobLogLines, actions_for, fields_of, log_line, raw_json, runs_of
 from rota.console.models.related_jobs import nodes_of
 from rota.console.models.runner_jobs import RunnerJobList, runner_job
@@ -37,6 +39,7 @@ from rota.queue.admin.actions import Action, is_built_in
 from rota.queue.admin.details import JobDetails, Relative
 from rota.queue.admin.manual import is_ordinary
 from rota.queue.admin.rejected import RejectedValues, with_rejected
+from rota.queue.admin.sending import VERDICT_WAIT_S
 from rota.queue.admin.tenant_view import for_tenant
 from rota.queue.arguments.metadata import trace_context_of
 from rota.queue.history.tries import LOG_LINES_KEPT
@@ -48,6 +51,7 @@ from rota.queue.monitor.io.conditions import end_facts
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch
 from rota.queue.monitor.search import SearchFilter
+from rota.queue.monitor.waits import WaitType
 from rota.runners.gateway.io.devices import Devices
 from rota.runners.monitor.executions import ExecutionJob, with_workspaces
 from rota.runners.monitor.explain import explain_runner
@@ -132,12 +136,17 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
     timeline = await inspector_of(call).timeline(details.job, limit=STEPS_SHOWN, result_chars=RESULT_CHARS_SHOWN)
     related = await related_to(call, details.job, limit=RELATED_JOBS_READ)
     nodes = nodes_of(details.job, related, is_waiting=bool(job.waiting_for))
+    may_signal = _may_signal(call, details.job)
     values = {
         "job": job,
         "details": details,
         "options": labelled(job),
         "may_copy": details.contents_shown and is_ordinary(details.job),
-        "may_signal": _may_signal(call, details.job),
+        "seen": version_of(details.job),
+        "may_signal": may_signal,
+        "signal_forms": answer_forms(job.waiting_for, WaitType.SIGNAL) if may_signal else [],
+        "message_forms": answer_forms(job.waiting_for, WaitType.MESSAGE) if may_signal else [],
+        "verdict_wait_s": VERDICT_WAIT_S,
         "may_retry": may_clear_steps(call, details.job),
         "signals": await received_signals(call, details.job) if timeline.total else [],
         "plan": None,

@@ -9,6 +9,7 @@ from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.actions import RetryParams
 from rota.console.io.sections.jobs.lookup import find_own_job, may_clear_steps
+from rota.console.models.job_versions import version_of
 from rota.console.problems import invalid
 from rota.console.views import Page
 from rota.model.ids import JobId
@@ -50,4 +51,4 @@ async def retry_page(call: Call, params: RetryParams) -> Page:
         raise invalid("from_step", f"the job has no step {params.from_step!r}")
     keeping = await preview(call.database, [job.id], structs.replace(choice, keep_signals=True))
     values = {"job": job, "params": params, "signals": discarding.signals, "plan": keeping.get(job.id, discarding)}
-    return Page("jobs/retry_signals.html", values)
+    return Page("jobs/retry_signals.html", values | {"seen": version_of(job)})
