@@ -90,12 +90,6 @@ class ScheduleFields(Params, frozen=True, kw_only=True):
     seen: Seen | None = None
 
 
-class ExtraRun(EnqueuedJob, frozen=True, omit_defaults=True):
-    """The job of an extra run. `held_by` names the pauses that keep it from starting, if any."""
-
-    held_by: str | None = None
-
-
 @section.operation("GET", "/schedules", role=Role.VIEWER)
 async def list_schedules(call: Call, params: ScheduleFilter) -> StoredScheduleList:
     """List stored schedules, 50 at a time."""
@@ -168,23 +162,14 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
 
 
 @section.operation("POST", "/schedules/run", role=Role.OPERATOR)
-<<<<<<< Updated upstream
 async def run_schedule(call: Call, params: ScheduleRef) -> ScheduleRun:
-=======
-async def run_schedule(call: Call, params: ScheduleRef) -> ExtraRun:
->>>>>>> Stashed changes
     """Enqueue an extra run of a stored schedule, even a paused one, unless a run is queued or running."""
     rows = await Store(call.database).schedules.apply(RunSchedule(_tenant(call, params.tenant), params.name))
     if not rows or (run := rows[0].run) is None:
         raise Problem(404, NOT_FOUND, field="name")
     call.audit["id"] = str(run.id)
-<<<<<<< Updated upstream
     pauses = await pauses_holding(call.database, [run.id])
     return ScheduleRun(run.id, run.created, pauses.get(run.id, []))
-=======
-    pauses = (await pauses_holding(call.database, [run.id])).get(run.id)
-    return ExtraRun(run.id, run.created, describe_pauses(pauses) if pauses else None)
->>>>>>> Stashed changes
 
 
 @section.operation("POST", "/schedules/pause", role=Role.OPERATOR)
@@ -211,20 +196,12 @@ def _stored(params: ScheduleFields, result: StoredSchedule) -> Redirect:
 
 
 @section.form(run_schedule)
-<<<<<<< Updated upstream
 def _started(params: ScheduleRef, result: ScheduleRun) -> Redirect:
     if not result.created:
         return Redirect(message=f"{params.name} is already queued or running.", tone="info")
     if result.pauses:
         message = f"{params.name} is queued, but does not start during {describe_pauses(result.pauses)}."
         return Redirect(message=message, tone="warning")
-=======
-def _started(params: ScheduleRef, result: ExtraRun) -> Redirect:
-    if not result.created:
-        return Redirect(message=f"{params.name} is already queued or running.", tone="info")
-    if result.held_by is not None:
-        return Redirect(message=f"{params.name} is queued, but does not start during {result.held_by}.", tone="warning")
->>>>>>> Stashed changes
     return Redirect(message=f"{params.name} is due now.")
 
 
