@@ -737,7 +737,7 @@ class Settings:
         None,
         checks.names,
         CONSOLE,
-        "The names of payload fields whose values the console and its API hide, such as `password,card_number`.",
+        "The names of payload fields whose values the console and Django's admin hide, such as `pin,card_number`.",
     )
     console_oidc_issuer: str | None = _setting(
         None,
