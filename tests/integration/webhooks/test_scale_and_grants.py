@@ -50,6 +50,8 @@ async def test_no_statement_reads_the_backlog_of_a_target(app, planned):
             ("list_tries.sql", big.id, None, now, LAST_ID, 5),
             ("list_tries.sql", None, delivery, now, LAST_ID, 5),
             ("replayable.sql", big.id, "pending", FIRST_ID, LAST_ID, 5),
+            ("failed_jobs.sql", [delivery]),
+            ("reopen_deliveries.sql", [delivery], [delivery]),
             ("replay.sql", [delivery]),
             ("delivery_targets.sql", FIRST_ID, 1000),
             ("settle_abandoned.sql", ids, FIRST_ID, FIRST_ID, 5),

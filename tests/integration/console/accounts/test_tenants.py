@@ -52,6 +52,12 @@ async def test_a_tenants_admin_cannot_tell_which_names_other_tenants_have(site):
     await Logins(database, site.app.settings, address=None).with_provider(user)
     assert (await acme.get("/api/accounts/eve@example.com+acme")).json()["sso_subject"] == "7"
 
+    assert (await acme.post("/api/accounts", json={"name": "ceo@example.com+acme", "sso": True})).is_success
+    await Accounts(database).add("ceo@example.com", sso=True)
+    user = ProviderUser("https://id.example.com", "8", "ceo@example.com", verified=True)
+    await Logins(database, site.app.settings, address=None).with_provider(user)
+    assert (await Accounts(database).get("ceo@example.com")).sso_subject == "8"
+
     token, _ = await Tokens(database).create("bob", "for globex")
     await Accounts(database).change("bob", tenant="acme")
     assert (await acme.delete(f"/api/tokens/{token.id}")).status_code == 404
