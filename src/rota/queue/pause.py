@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from rota.errors import EnqueueError
+from rota.formats.known_names import shown
 from rota.formats.vocabulary import label
 from rota.queue.payloads.codec import check_text
 
@@ -42,7 +43,12 @@ class PauseTarget:
         """Names the jobs: `the queue video`, or `all jobs`."""
         if self.scope is PauseScope.ALL:
             return "all jobs"
-        return f"the {label(self.scope)} {self.name}"
+        return f"the {label(self.scope)} {shown(self.name)}"
+
+    @property
+    def subject(self) -> str:
+        """Names the jobs at the start of a sentence: `Jobs of the queue video`, or `All jobs`."""
+        return "All jobs" if self.scope is PauseScope.ALL else f"Jobs of {self.words}"
 
 
 @dataclass(frozen=True, slots=True)

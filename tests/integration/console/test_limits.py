@@ -66,7 +66,7 @@ async def test_a_new_limit_counts_the_running_jobs_and_a_reset_lifts_it(site, ga
         await app.enqueue_many([app.new("free") for _ in range(3)])
         await reaches(app, "leased", 3)
         response = await operator.put("/api/limits", json={"kind": "free", "fleet_limit": 4})
-        assert response.json() == {"unknown_kind": False, "ignored_by": []}
+        assert (response.json()["unknown_kind"], response.json()["ignored_by"]) == (False, [])
         await applied(worker, "free", fleet=4)
         *_, last = await app.enqueue_many([app.new("free") for _ in range(4)])
         await reaches(app, "leased", 4)

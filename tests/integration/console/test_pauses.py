@@ -16,16 +16,15 @@ async def test_an_operator_pauses_and_resumes_a_kind_a_tenant_and_everything(sit
     operator, viewer = await site.client("operator"), await site.client("viewer")
     for target in ({"scope": "kind", "name": "mail/eu"}, ACME, {"scope": "all"}):
         assert (await viewer.post("/api/pauses", json=target)).status_code == 403
-        assert (await operator.post("/api/pauses", json=target | {"note": "Déploiement"})).json() == {
-            "unknown_kind": False
-        }
+        started = await operator.post("/api/pauses", json=target | {"note": "Déploiement"})
+        assert started.json()["unknown_kind"] is False
         assert await paused(site) == [(target["scope"], target.get("name", ""))]
         (pause,) = (await viewer.get("/api/pauses")).json()["pauses"]
         assert (pause["note"], pause["paused_by"], pause["until"]) == ("Déploiement", "operator1", None)
         assert (await viewer.delete("/api/pauses", params=target)).status_code == 403
         for was_paused in (True, False):
-            assert (await operator.delete("/api/pauses", params=target)).json() == {"was_paused": was_paused}
-    assert (await operator.post("/api/pauses", json={"scope": "kind", "name": "mial"})).json() == {"unknown_kind": True}
+            assert (await operator.delete("/api/pauses", params=target)).json()["was_paused"] is was_paused
+    assert (await operator.post("/api/pauses", json={"scope": "kind", "name": "mial"})).json()["unknown_kind"]
 
 
 async def test_a_pause_that_sql_has_extended_to_infinity_has_no_end(site):
@@ -35,7 +34,7 @@ async def test_a_pause_that_sql_has_extended_to_infinity_has_no_end(site):
     assert (await client.get("/api/pauses")).json()["pauses"][0]["until"] is None
     for path in ("/", f"/jobs/{job.id}"):
         assert "paused" in (await client.get(path)).raise_for_status().text
-    assert (await client.delete("/api/pauses?scope=all")).json() == {"was_paused": True}
+    assert (await client.delete("/api/pauses?scope=all")).json()["was_paused"]
 
 
 async def test_a_tenant_pauses_only_itself(site):
@@ -52,7 +51,7 @@ async def test_a_tenant_pauses_only_itself(site):
         ("tenant", True, "second"),
     ]
     colleague = await site.client("operator", tenant="acme")
-    assert (await colleague.delete("/api/pauses", params=ACME)).json() == {"was_paused": True}
+    assert (await colleague.delete("/api/pauses", params=ACME)).json()["was_paused"]
     assert await paused(site) == [("all", "")]
 
 

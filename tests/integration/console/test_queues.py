@@ -157,7 +157,7 @@ async def test_pausing_and_moving_in_the_browser(app, site):
     page = await site.page("/", "operator")
     gap = await page.locator("#kind-mail .overview-actions").evaluate("""cell => {
         const text = node => { const r = new Range(); r.selectNodeContents(node); return r.getBoundingClientRect(); };
-        return text(cell.querySelector("button")).left - text(cell.querySelectorAll("a")[1]).right; }""")
+        return text(cell.querySelectorAll("a")[2]).left - text(cell.querySelectorAll("a")[1]).right; }""")
     await check_page(page, "overview-paused-kind")
     assert gap >= 10
     await page.get_by_role("link", name="Queues", exact=True).click()

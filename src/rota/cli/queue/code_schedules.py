@@ -6,18 +6,22 @@ from click.exceptions import Exit
 from rich.text import Text
 
 from rota.app import App
+from rota.cli.messages import warn
 from rota.cli.queue.pause import plain
 from rota.errors import JobNotFound
 from rota.formats.hints import ROTA
 from rota.io import terminal
+from rota.io.actor import current_actor
 from rota.queue.job import State
 from rota.queue.periodic import PeriodicRow, removal
 from rota.queue.steps import NEVER
 lazy from rota.cli.queue import audit
 lazy from rota.cli.queue.names import suggestion
+lazy from rota.queue.admin.io.pauses import Pauses
 lazy from rota.queue.io.pauses import pauses_holding
 lazy from rota.queue.monitor.passes import next_run_at, remarks_on
-lazy from rota.queue.pause import PauseScope, describe_pauses
+lazy from rota.queue.pause import PauseScope, PauseTarget, describe_pauses
+lazy from rota.queue.pause_plan import PauseRequest
 
 NONE_FOUND: Final = "No schedules were found. Those of @app.every and @app.cron appear once a worker has started."
 
@@ -65,23 +69,27 @@ async def run(program: App, name: str, *, as_json: bool) -> None:
 async def pause(program: App, name: str, *, as_json: bool) -> None:
     """Pauses the task of a schedule."""
     await _require(program, name)
-    await program.pause(name)
+    request = PauseRequest(PauseTarget(PauseScope.KIND, name), current_actor())
+    plan = await Pauses(await program._database()).pause(request)
     if as_json:
         pauses = await program.pauses()
         terminal.print_json([plain(one) for one in pauses if one.scope is PauseScope.KIND and one.name == name])
     else:
-        terminal.out.print(terminal.plain(f"{name} is paused."))
+        terminal.out.print(terminal.plain(plan.outcome if plan.facts.existing else f"{name} is paused."))
 
 
 async def resume(program: App, name: str, *, as_json: bool) -> None:
     """Resumes the task of a schedule. Exits with status 1 if it was not paused."""
     await _require(program, name)
-    was_paused = await program.resume(name) is not None
+    result = await Pauses(await program._database()).resume(PauseTarget(PauseScope.KIND, name))
+    was_paused = result.ended is not None
     if as_json:
         terminal.print_json([{"pass": name, "was_paused": was_paused}])
     else:
         outcome = "is resumed" if was_paused else "was not paused"
         terminal.out.print(terminal.plain(f"{name} {outcome}."))
+    if result.backlog.still_held:
+        warn(result.backlog.still_held, as_json=as_json)
     if not was_paused:
         raise Exit(1)
 

@@ -15,12 +15,14 @@ from rota.formats.hints import ROTA
 from rota.formats.units import parse_duration
 from rota.io import terminal
 from rota.io.actor import current_actor
-from rota.queue.io.overrides import read_overrides, reset_override, set_override
+from rota.queue.io.overrides import read_overrides
 from rota.queue.limits import Override, Rate
 from rota.queue.payloads.codec import check_text
 lazy from rota.cli.queue import audit
-lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
+lazy from rota.cli.queue.names import suggestion
+lazy from rota.queue.admin.io.limits import change_limits, remove_limits
 lazy from rota.queue.admin.manual import check_limits
+lazy from rota.queue.fleet.limit_plan import LimitChange, RateChange
 lazy from rota.queue.fleet.overrides import LimitOverride
 
 
@@ -42,7 +44,7 @@ def limit(  # noqa: PLR0917 - the options of a command
 ) -> None:
     """Override a task's concurrency limits or rate. Workers apply the change within seconds, and until a --reset.
 
-    Without options, this lists the limits that were set.
+    A limit that you leave out stays. Without options, this lists the limits that were set.
     """
     new_rate = None if rate is None else parse_rate(rate)
     limits = Override(worker_limit, fleet_limit, new_rate)
@@ -57,21 +59,26 @@ def limit(  # noqa: PLR0917 - the options of a command
 
     async def work(program: App) -> None:
         database = await program._database()
+        task = kind
         if kind and limits:
-            await set_override(database, kind, limits, set_by=current_actor(), merge=True)
-            details: dict[str, object] = {"kind": kind, "worker_limit": worker_limit, "fleet_limit": fleet_limit}
+            rate_change = RateChange() if new_rate is None else RateChange(new_rate.count, new_rate.per_s)
+            change = LimitChange(worker_limit, fleet_limit, rate_change)
+            naming = (await change_limits(database, kind, change, set_by=current_actor())).naming
+            task = naming.target.name
+            details: dict[str, object] = {"kind": task, "worker_limit": worker_limit, "fleet_limit": fleet_limit}
             if limits.rate:
                 details |= {"rate_count": limits.rate.count, "rate_s": limits.rate.per_s}
             await audit.record(program, "set_limits", details, as_json=as_json)
-            await warn_about_unknown_kinds(database, [kind], as_json=as_json)
+            if naming.warning:
+                warn(naming.warning, as_json=as_json)
         elif kind and reset:
-            if await reset_override(database, kind):
+            if await remove_limits(database, kind):
                 await audit.record(program, "reset_limits", {"kind": kind}, as_json=as_json)
             else:
                 hint = suggestion(kind, [one.kind for one in await read_overrides(database)])
                 warn(f"No limits were set for {kind}.{hint}", as_json=as_json)
-        overrides = [one for one in await read_overrides(database) if kind in (None, one.kind)]
-        _print(overrides, kind, as_json=as_json)
+        overrides = [one for one in await read_overrides(database) if task in (None, one.kind)]
+        _print(overrides, task, as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
 

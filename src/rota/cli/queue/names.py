@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable, Mapping
 from typing import Final
-lazy import difflib
 
 import click
 
+from rota.formats.known_names import closest, shown
 from rota.formats.vocabulary import label
 from rota.io.postgres.database import Database
 from rota.queue.job import State
@@ -59,23 +59,11 @@ def parse_states(values: Iterable[str]) -> tuple[State | Substate, ...]:
 
 def suggestion(name: str, known: Iterable[str]) -> str:
     """Returns ` Did you mean X?` for the closest known name, or an empty string if none is close."""
-    by_lower_case = {one.lower(): one for one in known}
-    # Celery names a task `module.function`.
-    for spelling in (name, name.rpartition(".")[2]):
-        close = difflib.get_close_matches(spelling.lower(), by_lower_case, n=1)
-        if close:
-            return f" Did you mean {by_lower_case[close[0]]}?"
-    # So does Django, and a user may type only the function.
-    by_function = {lower.rpartition(".")[2]: one for lower, one in by_lower_case.items()}
-    close = difflib.get_close_matches(name.lower(), by_function, n=1)
-    if close:
-        return f" Did you mean {by_function[close[0]]}?"
-    return ""
+    close = closest(name, known)
+    return "" if close is None else f" Did you mean {shown(close)}?"
 
 
-async def warn_about_unknown_kinds(
-    database: Database, kinds: Iterable[str], *, as_json: bool, otherwise: str = ""
-) -> None:
+async def warn_about_unknown_kinds(database: Database, kinds: Iterable[str], *, as_json: bool) -> None:
     """Warns about each kind that is not in use. This is not an error, because its worker may not be deployed yet."""
     given = dict.fromkeys(kinds)
     if not given:
@@ -83,5 +71,5 @@ async def warn_about_unknown_kinds(
     known = await MonitorQueries(database).known_kinds()
     for kind in given:
         if kind not in known:
-            hint = suggestion(kind, known) or otherwise
+            hint = suggestion(kind, known)
             warn(f"Unknown task {kind!r}: no worker, schedule or recent job has it.{hint}", as_json=as_json)

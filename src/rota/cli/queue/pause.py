@@ -12,14 +12,19 @@ from rota.cli.options import Dsn, Json, Schema, filter_option, read_settings
 from rota.cli.parameters import Argument, Option
 from rota.errors import SettingsError
 from rota.formats.hints import ROTA
+from rota.formats.known_names import shown
+from rota.formats.typed_names import trimmed
 from rota.formats.vocabulary import label
 from rota.io import terminal
+from rota.io.actor import current_actor
 from rota.queue.io.statements import queue_statements
 lazy from rota.cli.queue.filters import parse_age
-lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
+lazy from rota.cli.queue.names import suggestion
+lazy from rota.queue.admin.io.pauses import Pauses
 lazy from rota.queue.io.machines import MachineStore
 lazy from rota.queue.monitor.io.queries import MonitorQueries
-lazy from rota.queue.pause import Pause, PauseScope
+lazy from rota.queue.pause import Pause, PauseScope, PauseTarget, check
+lazy from rota.queue.pause_plan import Naming, PauseRequest, Resumed, plan_pause
 
 Kind = Annotated[
     str | None,
@@ -42,6 +47,8 @@ For = Annotated[
     str | None,
     Option("--for", help="How long to pause: 90s, 15m, 2h, 3d. Default: until resumed.", metavar="TIME"),
 ]
+Replace = Annotated[bool, Option("--replace", help="Replace the note and the end of an existing pause.")]
+DryRun = Annotated[bool, Option("--dry-run", help="Show what the pause would do, and change nothing.")]
 
 
 def pause(  # noqa: PLR0917 - the options of a command
@@ -51,13 +58,16 @@ def pause(  # noqa: PLR0917 - the options of a command
     everything: All = False,
     note: Note = None,
     duration: For = None,
+    replace: Replace = False,
+    dry_run: DryRun = False,
     as_json: Json = False,
     dsn: Dsn = None,
     schema: Schema = None,
 ) -> None:
     """Pause a task, a queue, a tenant or all jobs: workers stop claiming them, and running jobs continue.
 
-    Without arguments, this lists the pauses in effect.
+    Without arguments, this lists the pauses in effect. To shorten a pause or to change another user's note, add
+    --replace.
     """
     for_s = parse_age(duration, "--for")
     list_only = not everything and all(value is None for value in (kind, queue, tenant, note, for_s))
@@ -66,11 +76,10 @@ def pause(  # noqa: PLR0917 - the options of a command
 
     async def work(program: App) -> None:
         if not list_only:
-            await program.pause(kind, queue=queue, tenant=tenant, everything=everything, note=note, for_s=for_s)
-        if kind is not None:
-            await _consider_queue(program, kind, as_json=as_json)
-        if queue is not None:
-            await _warn_if_empty(program, queue, as_json=as_json)
+            check(note=note, paused_by=None, for_s=for_s)
+            target = _target(program, kind, queue, tenant, everything)
+            request = PauseRequest(target, current_actor(), note or None, for_s, replace)
+            await _pause(program, request, dry_run=dry_run, as_json=as_json)
         _print_pauses(await program.pauses(), as_json=as_json)
 
     with_app(work, dsn=dsn, schema=schema)
@@ -95,32 +104,60 @@ def resume(  # noqa: PLR0917 - the options of a command
     _require_one(kind, queue, tenant, everything)
 
     async def work(program: App) -> None:
-        before = await program.pauses()
-        ended = await program.resume(kind, queue=queue, tenant=tenant, everything=everything)
-        # `rota pause NAME` may also have paused the queue of that name.
-        namesake = _pause_of_queue(before, kind)
-        if namesake is not None:
-            if namesake not in await program.pauses():
-                # It has ended together with the pause of the task.
-                if not as_json:
-                    ended = namesake
-            elif ended is None and kind not in await MonitorQueries(await program._database()).known_kinds():
-                ended = await program.resume(queue=kind)
-            else:
-                warn(f"The queue {kind} stays paused. To resume it: {ROTA} resume --queue {kind}", as_json=as_json)
-        if ended is None:
-            if as_json:
-                terminal.print_json(None)
-            else:
-                hint = _similar_pause(before, kind, queue, tenant)
-                terminal.out.print(terminal.plain(f"That was not paused.{hint} `{ROTA} pause` lists the pauses."))
-            raise Exit(1)
+        result = await _resume(program, _target(program, kind, queue, tenant, everything), as_json=as_json)
+        ended = result.ended
         if as_json:
-            terminal.print_json(plain(ended))
+            terminal.print_json(None if ended is None else plain(ended))
+        elif ended is None:
+            terminal.out.print(terminal.plain(f"That was not paused.{result.hint} `{ROTA} pause` lists the pauses."))
         else:
             terminal.out.print(terminal.plain(f"Resumed {describe_scope(ended)}, which {ended.paused_by} had paused."))
+        if result.backlog.still_held:
+            warn(result.backlog.still_held, as_json=as_json)
+        if ended is None:
+            raise Exit(1)
 
     with_app(work, dsn=dsn, schema=schema)
+
+
+def _target(program: App, kind: str | None, queue: str | None, tenant: str | None, everything: bool) -> PauseTarget:
+    """Validates the name of a task, a queue or a tenant. That of a queue never has spaces."""
+    return PauseTarget(*program._scope(kind, queue and trimmed(queue), tenant, everything))
+
+
+async def _pause(program: App, request: PauseRequest, *, dry_run: bool, as_json: bool) -> None:
+    pauses = Pauses(await program._database())
+    plan = plan_pause(request, await pauses.facts(request.target)) if dry_run else await pauses.pause(request)
+    if plan.refusal is not None:
+        raise SettingsError(f"{plan.refusal} Add --replace to do so.")
+    naming = plan.facts.naming
+    if await _pause_namesake(program, naming, dry_run=dry_run, as_json=as_json):
+        return
+    if naming.warning:
+        warn(naming.warning, as_json=as_json)
+    if not as_json:
+        prefix = "Dry run, which changes nothing: " if dry_run else ""
+        terminal.out.print(terminal.plain(prefix + plan.outcome))
+
+
+async def _resume(program: App, typed: PauseTarget, *, as_json: bool) -> Resumed:
+    database = await program._database()
+    pauses, before = Pauses(database), await program.pauses()
+    result = await pauses.resume(typed)
+    name = result.target.name
+    # `rota pause NAME` may also have paused the queue of that name.
+    namesake = _pause_of_queue(before, name) if typed.scope is PauseScope.KIND else None
+    if namesake is None:
+        return result
+    queue = PauseTarget(PauseScope.QUEUE, name)
+    if namesake not in await program.pauses():
+        # It has ended together with the pause of the task.
+        backlog = (await pauses.facts(queue)).backlog
+        return Resumed(queue, result.ended if as_json else namesake, backlog)
+    if result.ended is None and name not in await MonitorQueries(database).known_kinds():
+        return await pauses.resume(queue)
+    warn(f"The queue {name} stays paused. To resume it: {ROTA} resume --queue {name}", as_json=as_json)
+    return result
 
 
 def _print_pauses(pauses: Sequence[Pause], *, as_json: bool) -> None:
@@ -143,17 +180,6 @@ def _pause_of_queue(pauses: Sequence[Pause], name: str | None) -> Pause | None:
     return None
 
 
-def _similar_pause(pauses: Sequence[Pause], kind: str | None, queue: str | None, tenant: str | None) -> str:
-    """Returns ` Did you mean X?` if the name of a pause in the same scope is close to the given one."""
-    if kind:
-        scope, name = PauseScope.KIND, kind
-    elif queue:
-        scope, name = PauseScope.QUEUE, queue
-    else:
-        scope, name = PauseScope.TENANT, tenant or ""
-    return suggestion(name, [one.name for one in pauses if one.scope is scope and one.name])
-
-
 async def _resume_machine(program: App, machine: str, *, as_json: bool) -> None:
     store = MachineStore(await program._database())
     services = await store.resume(machine)
@@ -169,36 +195,25 @@ async def _resume_machine(program: App, machine: str, *, as_json: bool) -> None:
         raise Exit(1)
 
 
-async def _consider_queue(program: App, name: str, *, as_json: bool) -> None:
-    """After the pause of a kind, also pauses the queue of that name if only the queue exists.
+async def _pause_namesake(program: App, task: Naming, *, dry_run: bool, as_json: bool) -> bool:
+    """After the pause of a kind, also pauses the queue of that name if only the queue exists. Returns whether it did.
 
     The kind stays paused, because it may be about to be deployed. The queue's pause then ends by itself.
     """
-    database = await program._database()
-    queries = MonitorQueries(database)
-    matching_queues = await queries.queues(name=name)
-    is_queue = matching_queues.total > 0
-    is_kind = name in await queries.known_kinds()
-    if is_queue and not is_kind:
+    database, name = await program._database(), task.target.name
+    if task.target.scope is not PauseScope.KIND or not (await MonitorQueries(database).queues(name=name)).total:
+        return False
+    if not task.is_known and dry_run:
+        warn(f"No task is named {name}, so the queue {name} would be paused too.", as_json=as_json)
+        return True
+    if not task.is_known:
         await queue_statements(database).fetch("guess_queue_pause.sql", name)
-    if _pause_of_queue(await program.pauses(), name) is not None:
-        if not is_kind:
-            warn(f"No task is named {name}, so the queue {name} is paused too.", as_json=as_json)
-    elif is_queue:
+    if _pause_of_queue(await program.pauses(), name) is None:
         warn(f"This pauses the task {name}. To pause the queue: {ROTA} pause --queue {name}", as_json=as_json)
-    elif not is_kind:
-        await warn_about_unknown_kinds(database, [name], as_json=as_json, otherwise=" For a queue, use --queue.")
-
-
-async def _warn_if_empty(program: App, queue: str, *, as_json: bool) -> None:
-    page = await MonitorQueries(await program._database()).queues()
-    others = {one.queue: one for one in page.queues}
-    own = others.pop(queue, None)
-    if own is None:
-        return
-    jobs = own.running + own.due + own.waiting_for_key + own.later + own.done
-    if jobs == 0:
-        warn(f"The queue {queue} is paused, but has no jobs.{suggestion(queue, others)}", as_json=as_json)
+        return False
+    if not task.is_known:
+        warn(f"No task is named {name}, so the queue {name} is paused too.", as_json=as_json)
+    return not task.is_known
 
 
 def _require_one(kind: str | None, queue: str | None, tenant: str | None, everything: bool) -> None:
@@ -221,7 +236,7 @@ def describe_scope(pause: Pause) -> str:
     """Names the jobs that a pause applies to."""
     if pause.scope is PauseScope.ALL:
         return "all work"
-    return f"{label(pause.scope)} {pause.name}"
+    return f"{label(pause.scope)} {shown(pause.name)}"
 
 
 def plain(pause: Pause) -> dict[str, Any]:

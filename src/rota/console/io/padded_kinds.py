@@ -10,6 +10,8 @@ from msgspec import structs
 from rota.console.io.call import Call
 from rota.console.parameters import Params
 from rota.console.problems import Problem
+from rota.formats.known_names import meant
+from rota.formats.typed_names import trimmed
 from rota.queue.monitor.io.queries import MonitorQueries
 
 
@@ -17,11 +19,11 @@ async def resolved[P: Params](call: Call, params: P) -> P:
     """Returns the parameters of a request that only reads, with the names of the kinds that they mean."""
     given: str | tuple[str, ...] = getattr(params, "kind", None) or ()
     names = (given,) if isinstance(given, str) else given
-    if params.selects or all(name == name.strip() for name in names):
+    if params.selects or all(name == trimmed(name) for name in names):
         return params
     known = set[str]()
     for state in call.shown.values() or [call.state]:
         with contextlib.suppress(Problem):  # The search itself reports a database that is unavailable.
             known.update(await state.ask(lambda database: MonitorQueries(database).known_kinds()))
-    meant = tuple(name if name in known else name.strip() for name in names)
-    return structs.replace(params, kind=meant[0] if isinstance(given, str) else meant)
+    kinds = tuple(meant(name, known) for name in names)
+    return structs.replace(params, kind=kinds[0] if isinstance(given, str) else kinds)

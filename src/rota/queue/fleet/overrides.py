@@ -26,16 +26,19 @@ class LimitOverride:
     ignored_by: list[str]
 
     @property
+    def limits(self) -> Override:
+        """The values that replace the code's."""
+        return Override(self.worker_limit, self.fleet_limit, rate_of(self.rate_count, self.rate_s))
+
+    @property
     def words(self) -> str:
         """The limits as a phrase."""
-        return describe(limits_of(self.worker_limit, self.fleet_limit, self.rate_count, self.rate_s))
+        return describe(self.limits)
 
 
-def limits_of(worker: int | None, fleet: int | None, rate_count: int | None, rate_s: float | None) -> Override:
-    """Converts the values of an override. The window of a rate is one second by default."""
-    if rate_count is None:
-        return Override(worker, fleet)
-    return Override(worker, fleet, Rate(rate_count, 1.0 if rate_s is None else rate_s))
+def rate_of(count: int | None, per_s: float | None) -> Rate | None:
+    """Converts the two columns of a stored rate."""
+    return None if count is None or per_s is None else Rate(count, per_s)
 
 
 def describe(limits: Override) -> str:

@@ -1,4 +1,4 @@
-"""Reads the facts about pauses, and carries out the plans of `queue/pause_plan.py`."""
+"""Finds the pauses that hold given jobs."""
 
 from collections.abc import Collection
 from datetime import datetime

@@ -4,20 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from rota.queue.fleet.overrides import LimitOverride, describe, limits_of, workers_of
+from rota.queue.fleet.overrides import LimitOverride, describe, workers_of
 from rota.queue.limits import Override, Rate
 from tests.unit.queue.stored_job import NOW, at
 
 
 def worker(started_s, *, live=True, draining=False, kind="mail"):
     return SimpleNamespace(started_at=at(started_s), live=live, draining=draining, kinds={kind: 1})
-
-
-@pytest.mark.parametrize(
-    ("count", "per_s", "rate"), [(None, None, None), (None, 60, None), (5, None, Rate(5, 1)), (5, 60, Rate(5, 60))]
-)
-def test_a_rate_needs_a_count_and_lasts_one_second_by_default(count, per_s, rate):
-    assert limits_of(2, 3, count, per_s) == Override(worker=2, fleet=3, rate=rate)
 
 
 @pytest.mark.parametrize(

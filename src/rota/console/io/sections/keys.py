@@ -9,12 +9,15 @@ from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.parameters import Params
 from rota.console.problems import Problem
+from rota.console.stale_forms import Seen, check_seen, fingerprint
 from rota.console.views import Page, Redirect
 from rota.queue.conditions import KEY_RATE_COUNT_MAX, KeyLimit
+from rota.queue.fleet.limit_plan import MissingCount, RateChange
+from rota.queue.fleet.overrides import rate_of
 from rota.queue.io.store import Store
-from rota.queue.limits import FLEET_LIMIT_MAX, RATE_S_MAX, Rate
+from rota.queue.limits import FLEET_LIMIT_MAX, RATE_S_MAX
 from rota.queue.monitor.io.keys import key_backlogs, limit_backlog
-from rota.queue.monitor.keys import KEYS_MAX, KEYS_SHOWN, KeyBacklogs, describe_change
+from rota.queue.monitor.keys import KEYS_MAX, KEYS_SHOWN, KeyBacklog, KeyBacklogs, describe_change
 
 REFRESH_S: Final = 10
 """Counting long backlogs is a heavy query."""
@@ -39,29 +42,26 @@ class KeyRef(Params, frozen=True):
 
 
 class NewKeyLimit(KeyRef, frozen=True):
-    """At most `concurrency` jobs run at once, and at most `rate_count` start in any `rate_s` seconds (by default 1)."""
+    """At most `concurrency` jobs run at once, and at most `rate_count` start in any `rate_s` seconds.
+
+    A value that is left out stays as it is. The period of a first rate is 1 by default.
+    """
 
     concurrency: Annotated[int, Meta(ge=1, le=FLEET_LIMIT_MAX)] | None = None
     rate_count: Annotated[int, Meta(ge=1, le=KEY_RATE_COUNT_MAX)] | None = None
     rate_s: Annotated[float, Meta(ge=1, le=RATE_S_MAX, extra={"duration": True})] | None = None
+    seen: Seen | None = None
 
     def __post_init__(self) -> None:
-        if self.rate_count is None and self.rate_s is not None:
-            raise Problem(400, "Give the number of jobs that may start in this time.", field="rate_count")
-        if self.concurrency is None and self.rate_count is None:
+        if not (self.concurrency or self.rate_count or self.rate_s):
             raise Problem(400, "Give a concurrency or a rate.", field="concurrency")
-
-    @property
-    def limit(self) -> KeyLimit:
-        """The same values for the queue."""
-        rate = None if self.rate_count is None else Rate(self.rate_count, self.rate_s or 1.0)
-        return KeyLimit(self.key, concurrency=self.concurrency, rate=rate)
 
 
 class KeyLimitSet(Struct, frozen=True):
     """`changed` is the number of jobs that had another limit."""
 
     changed: int
+    message: str
 
 
 @section.operation("GET", "/keys", role=Role.VIEWER, deployment=True)
@@ -76,15 +76,20 @@ async def set_key_limit(call: Call, params: NewKeyLimit) -> KeyLimitSet:
 
     Running jobs continue. Jobs that are enqueued later bring their own limit.
     """
-    changed = call.audit["changed"] = await Store(call.database).set_key_limit(params.limit)
-    if not changed and await limit_backlog(call.database, params.key) is None:
-        raise Problem(404, NO_SUCH_KEY, field="key")
-    return KeyLimitSet(changed)
+    backlog = await _backlog(call, params.key)
+    check_seen(params.seen, backlog.rule, subject="The limit of this key")
+    try:
+        rate = RateChange(params.rate_count, params.rate_s).applied_to(rate_of(backlog.rate_count, backlog.rate_s))
+    except MissingCount as error:
+        raise Problem(400, str(error), field="rate_count") from None
+    limit = KeyLimit(params.key, concurrency=params.concurrency, rate=rate)
+    changed = call.audit["changed"] = await Store(call.database).set_key_limit(limit)
+    return KeyLimitSet(changed, describe_change(limit, changed))
 
 
 @section.form(set_key_limit)
 def _set(params: NewKeyLimit, result: KeyLimitSet) -> Redirect:
-    return Redirect("/keys", describe_change(params.limit, result.changed))
+    return Redirect("/keys", result.message)
 
 
 @section.page("/keys", deployment=True)
@@ -96,6 +101,11 @@ async def keys_page(call: Call, params: KeyListParams) -> Page:
 @section.page("/keys/limit", role=Role.OPERATOR, deployment=True)
 async def key_limit_page(call: Call, params: KeyRef) -> Page:
     """Shows the form that changes a key's limit."""
-    if (backlog := await limit_backlog(call.database, params.key)) is None:
+    backlog = await _backlog(call, params.key)
+    return Page("keys/limit.html", {"backlog": backlog, "seen": fingerprint(backlog.rule)})
+
+
+async def _backlog(call: Call, key: str) -> KeyBacklog:
+    if (backlog := await limit_backlog(call.database, key)) is None:
         raise Problem(404, NO_SUCH_KEY, field="key")
-    return Page("keys/limit.html", {"backlog": backlog})
+    return backlog

@@ -9,14 +9,15 @@ from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.parameters import ExactName, Params
 from rota.console.problems import Problem
+from rota.console.stale_forms import Seen, check_seen, fingerprint
 from rota.console.views import Page, Redirect
 from rota.errors import SettingsError
-from rota.queue.admin.manual import check_limits
-from rota.queue.fleet.overrides import LimitOverride, describe, limits_of, workers_of
-from rota.queue.io.overrides import read_overrides, reset_override, set_override
+from rota.queue.admin.io.limits import change_limits, declared_limits, override_of, remove_limits
+from rota.queue.fleet.limit_plan import LimitChange, MissingCount, RateChange
+from rota.queue.fleet.overrides import LimitOverride, describe, workers_of
+from rota.queue.io.overrides import read_overrides
 from rota.queue.io.store import Store
 from rota.queue.limits import FLEET_LIMIT_MAX, RATE_COUNT_MAX, RATE_S_MAX, Override
-from rota.queue.monitor.io.queries import MonitorQueries
 
 section = Section("Limits")
 
@@ -27,28 +28,39 @@ class KindRef(Params, frozen=True):
     kind: ExactName
 
 
-class NewLimits(KindRef, frozen=True):
+class SeenLimits(KindRef, frozen=True):
+    """Names a task whose limits are to change."""
+
+    seen: Seen | None = None
+
+    def check(self, stored: LimitOverride | None) -> None:
+        """Refuses a form that showed other limits."""
+        check_seen(self.seen, _limits_of(stored), subject="The override of this task")
+
+
+class NewLimits(SeenLimits, frozen=True):
     """New limits of a task.
 
     At most `worker_limit` jobs run at once on each worker and `fleet_limit` on all, and at most `rate_count` start in
-    any `rate_s` seconds (by default 1).
+    any `rate_s` seconds. A value that is left out stays as it is, or with `replace` returns to the code's. The period
+    of a first rate is 1 by default.
     """
 
     worker_limit: Annotated[int, Meta(ge=1, le=FLEET_LIMIT_MAX)] | None = None
     fleet_limit: Annotated[int, Meta(ge=1, le=FLEET_LIMIT_MAX)] | None = None
     rate_count: Annotated[int, Meta(ge=1, le=RATE_COUNT_MAX)] | None = None
     rate_s: Annotated[float, Meta(ge=1, le=RATE_S_MAX, extra={"duration": True})] | None = None
+    replace: bool | None = None
 
     def __post_init__(self) -> None:
-        if self.rate_count is None and self.rate_s is not None:
-            raise Problem(400, "Give the number of jobs that may start in this time.", field="rate_count")
-        if not self.limits:
+        if not (self.worker_limit or self.fleet_limit or self.rate_count or self.rate_s):
             raise Problem(400, "Give a limit or a rate, or reset the task's limits.", field="fleet_limit")
 
     @property
-    def limits(self) -> Override:
+    def change(self) -> LimitChange:
         """The same values for the queue."""
-        return limits_of(self.worker_limit, self.fleet_limit, self.rate_count, self.rate_s)
+        rate = RateChange(self.rate_count, self.rate_s)
+        return LimitChange(self.worker_limit, self.fleet_limit, rate, replace=bool(self.replace))
 
 
 class LimitList(Struct, frozen=True):
@@ -58,10 +70,14 @@ class LimitList(Struct, frozen=True):
 
 
 class LimitsSet(Struct, frozen=True):
-    """`unknown_kind` warns that no worker or recent job has the task. `ignored_by` is always empty."""
+    """`unknown_kind` warns that no worker or recent job has the task. `message` has all its overridden limits.
+
+    `ignored_by` is always empty.
+    """
 
     unknown_kind: bool
     ignored_by: list[str]
+    message: str
 
 
 class LimitsReset(Struct, frozen=True):
@@ -80,30 +96,34 @@ async def list_limits(call: Call, params: Params) -> LimitList:
 async def set_limits(call: Call, params: NewLimits) -> LimitsSet:
     """Set the concurrency limits and the rate of a task, until they are reset.
 
-    Workers apply them within about a second, and running jobs continue. A limit that is left out has the code's value.
+    Workers apply them within about a second, and running jobs continue. A limit that is left out stays.
     """
     try:
-        check_limits(params.kind, params.limits)
+        changed = await change_limits(
+            call.database, params.kind, params.change, set_by=call.user.name, check=params.check
+        )
+    except MissingCount as error:
+        raise Problem(400, str(error), field="rate_count") from None
     except SettingsError as error:
         raise Problem(400, str(error), field="kind") from None
-    await set_override(call.database, params.kind, params.limits, set_by=call.user.name)
-    known = await MonitorQueries(call.database).known_kinds()
-    return LimitsSet(params.kind not in known, [])
+    naming = changed.naming
+    outcome = f"{naming.target.subject} are limited to {describe(changed.limits)}."
+    return LimitsSet(not naming.is_known, [], " ".join(filter(None, [naming.warning, outcome])))
 
 
 @section.form(set_limits)
 def _set(params: NewLimits, result: LimitsSet) -> Redirect:
-    return Redirect(message=f"Jobs of the task {params.kind} are limited to {describe(params.limits)}.")
+    return Redirect(message=result.message, tone="warning" if result.unknown_kind else "success")
 
 
 @section.operation("DELETE", "/limits", role=Role.OPERATOR, deployment=True)
-async def reset_limits(call: Call, params: KindRef) -> LimitsReset:
+async def reset_limits(call: Call, params: SeenLimits) -> LimitsReset:
     """Return a task to the limits of the code."""
-    return LimitsReset(await reset_override(call.database, params.kind))
+    return LimitsReset(await remove_limits(call.database, params.kind, check=params.check))
 
 
 @section.form(reset_limits)
-def _reset(params: KindRef, result: LimitsReset) -> Redirect:
+def _reset(params: SeenLimits, result: LimitsReset) -> Redirect:
     return Redirect(message=f"The task {params.kind} has the limits of the code.")
 
 
@@ -112,12 +132,17 @@ async def limits_page(call: Call, params: KindRef) -> Page:
     """Shows the limits of a task, and the form that changes them."""
     kind = params.kind
     workers = workers_of(kind, await Store(call.database).servers())
+    override, declared = await override_of(call.database, kind), await declared_limits(call.database, kind)
+    stored, in_code = _limits_of(override), declared or Override()
     values = {
         "kind": kind,
-        "override": await _override_of(call, kind),
-        "declared": describe(Override.from_dict(workers[0].limits.get(kind, {}))) if workers else None,
+        "override": override,
+        "seen": fingerprint(stored),
+        "declared": None if declared is None else describe(declared),
+        "fleet_limit": stored.fleet or in_code.fleet,
+        "rate": stored.rate or in_code.rate,
         "workers": len(workers),
-        "per_worker": workers[0].kinds[kind] if workers else None,
+        "worker_limit": stored.worker or (workers[0].kinds[kind] if workers else None),
         "concurrency": min(
             (one.facts.concurrency for one in workers if kind in one.facts.concurrency_kinds), default=0
         ),
@@ -125,5 +150,5 @@ async def limits_page(call: Call, params: KindRef) -> Page:
     return Page("overview/limits.html", values)
 
 
-async def _override_of(call: Call, kind: str) -> LimitOverride | None:
-    return next((one for one in await read_overrides(call.database) if one.kind == kind), None)
+def _limits_of(override: LimitOverride | None) -> Override:
+    return Override() if override is None else override.limits

@@ -157,10 +157,11 @@ class Fleet(StorePart):
         for_s: float | None = None,
         by_job: JobId | None = None,
         now: datetime | None = None,
+        conn: Connection | None = None,
     ) -> None:
         """Pauses a kind, a queue, a tenant or all jobs. An existing pause is replaced, but keeps its start time."""
         if scope is PauseScope.QUEUE:
-            await self._sql.fetch("pause_queue.sql", name, note, paused_by, for_s, now)
+            await self._sql.fetch("pause_queue.sql", name, note, paused_by, for_s, now, conn=conn)
         else:
             await self._sql.fetch(
                 "pause.sql",
@@ -171,20 +172,23 @@ class Fleet(StorePart):
                 for_s=for_s,
                 by_job=by_job,
                 now=now,
+                conn=conn,
             )
 
     async def set_aside_paused(self, kinds: Collection[str]) -> int:
         """Moves some of a long paused backlog of these kinds out of the way of claims. Returns the number of jobs."""
         return int((await self._sql.fetch("set_aside_paused.sql", list(kinds)))[0]["jobs"])
 
-    async def resume(self, scope: PauseScope, name: str = "", *, now: datetime | None = None) -> Pause | None:
+    async def resume(
+        self, scope: PauseScope, name: str = "", *, now: datetime | None = None, conn: Connection | None = None
+    ) -> Pause | None:
         """Removes a pause and returns it. Returns None if there was none."""
-        rows = await self._sql.fetch("resume.sql", scope.value, name, now)
+        rows = await self._sql.fetch("resume.sql", scope.value, name, now, conn=conn)
         return _pause_from_row(rows[0]) if rows else None
 
-    async def pauses(self, *, now: datetime | None = None) -> list[Pause]:
+    async def pauses(self, *, now: datetime | None = None, conn: Connection | None = None) -> list[Pause]:
         """Returns the pauses that are in effect."""
-        return [_pause_from_row(row) for row in await self._sql.fetch("pauses.sql", now)]
+        return [_pause_from_row(row) for row in await self._sql.fetch("pauses.sql", now, conn=conn)]
 
 
 def _server_from_row(row: Mapping[str, Any]) -> ServerRow:
