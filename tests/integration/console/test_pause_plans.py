@@ -103,10 +103,11 @@ async def test_a_form_is_refused_if_the_pause_has_changed(app, site):
     client, target = await site.client("operator"), {"scope": "kind", "name": "mail"}
     for note in ("first", "second"):
         seen = await seen_on(client, "/pause", **target)
-        await app.pause("mail", note=note)
+        await app.pause("mail", note=note, for_s=86_400)
         for operation in ("pause", "resume"):
             assert (await client.submit(operation, **target, seen=seen, replace="true")).status_code == 409
         assert [one.note for one in await app.pauses()] == [note]
+    assert re.search(r'name="for_s" value="14\d\dm"', (await client.get("/pause", params=target)).text)
     await client.submit("resume", **target, seen=await seen_on(client, "/pause", **target))
     assert await app.pauses() == []
 
