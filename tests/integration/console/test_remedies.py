@@ -44,7 +44,8 @@ async def test_only_an_operator_gets_buttons_and_only_the_api_has_commands(app, 
     job = await app.enqueue("post", tenant=MARKUP)
     for pause in ({"everything": True}, {"tenant": MARKUP}):
         await app.pause(**pause)
-        await press(operator, f"/jobs/{job.id}", "Resume")
+        link = re.search(r'href="[^"]*(/pause\?[^"]*)">Resume…', (await operator.get(f"/jobs/{job.id}")).text)
+        await press(operator, html.unescape(link[1]), "Resume")
 
 
 @pytest.mark.ci
