@@ -15,6 +15,7 @@ from rota.queue.arguments.metadata import metadata_of
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import JobRow, State
 from rota.queue.memory.store import MemoryStore
+from rota.queue.monitor.error_texts import error_matches
 from rota.queue.monitor.fields import FieldTests, FilterError, evidence, value_at
 from rota.queue.monitor.search import SearchFilter
 from rota.queue.monitor.waits import is_deferred
@@ -100,7 +101,7 @@ class MemoryJobSource:
             and (wanted.caller_tenant is None or job.tenant in (None, wanted.caller_tenant))
             and (wanted.ids is None or job.id in wanted.ids)
             and (not wanted.queues or not self._store.fleet.queues_of(job).isdisjoint(wanted.queues))
-            and (wanted.error is None or wanted.error.lower() in (job.last_error or "").lower())
+            and error_matches(wanted, job.last_error)
             and _is_in_time(job, wanted)
             and (not wanted.has_fields or _has_fields(job, tests))
         ]

@@ -118,6 +118,7 @@ async def test_an_operator_finds_a_group_reads_its_traceback_and_retries_it(site
     await fail(site, SLOW, kind="mail", error="TimeoutError: The relay is slow (mail.py:12)", final=False)
     for tenant in ("acme", MARKUP, None):
         await fail(site, tenant=tenant, error="Declined: The card 4242 was declined (billing.py:41)")
+    await fail(site, error="Declined: The card 1111\nwas declined (billing.py:41)")
     await update_now(page)
     await expect(page.locator("tbody tr")).to_have_count(3)
     await check_page(page, "errors")
@@ -129,6 +130,11 @@ async def test_an_operator_finds_a_group_reads_its_traceback_and_retries_it(site
     await expect(page.locator("pre")).to_have_text(TRACEBACK)
     await check_page(page, "error-group")
 
+    await page.get_by_role("row", name="card 1111").get_by_role("link", name="Retry…").click()
+    await page.get_by_role("button", name=re.compile("Retry 1")).click()
+    await page.wait_for_url(re.compile(r"/bulk-actions/[0-9a-f-]{36}"))
+    await page.goto(f"{site.url}/errors/{GROUP}")
+    await expect(page.get_by_role("link", name="Failed jobs 3")).to_be_visible()
     await page.get_by_role("link", name="Retry failed jobs").click()
     await page.get_by_role("button", name=re.compile("Retry 3")).click()
     await page.wait_for_url(re.compile(r"/bulk-actions/[0-9a-f-]{36}"))

@@ -140,7 +140,7 @@ def search_filter(params: JobFilterParams, user: User, *, now: datetime, hidden:
         ended_since=_moment("ended_since", params.ended_since, now),
         ended_until=_moment("ended_until", params.ended_until, now),
         payload=payload,
-        hidden=hidden.chosen if payload else (),
+        hidden=hidden.chosen if payload or params.error or params.message else (),
         metadata=metadata,
         fingerprint=fingerprint,
         error=params.error,

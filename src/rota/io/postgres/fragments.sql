@@ -79,10 +79,6 @@
 :shown_error(job, tenant, error) =
     CASE WHEN {error} IS NULL OR :shows_errors({job}, {tenant}) THEN {error} ELSE 'Hidden, because the job has no tenant' END
 
--- An error as a message of its group: one line, because a form would change the line breaks, and short enough for a URL.
-:error_message(error) =
-    translate(left({error}, 500), E'\r\n', '  ')
-
 -- The rows of job_errors for the newest jobs of an error group, of these tenants (null: all). With = for the tenant, the
 -- planner may walk job_errors_group through the jobs of all other tenants.
 :newest_of_group(fingerprint, tenants, limit) =

@@ -10,12 +10,15 @@ from uuid import UUID
 from msgspec import Struct
 
 from rota.queue.job import State
+from rota.queue.monitor.error_texts import message_of
 from rota.queue.monitor.overview import Viewer
 
 GROUP_JOBS_MAX: Final = 20
 """The number of jobs shown with a group. A job search by fingerprint finds the others."""
 MESSAGE_JOBS_MAX: Final = 500
 """The number of a group's newest jobs whose messages are counted, which takes a few milliseconds."""
+MASKED_GROUPS_MAX: Final = 1000
+"""The most groups that a search for a text compares after masking their errors."""
 MESSAGES_MAX: Final = 20
 """The number of messages shown with a group. If each has an ID in it, there are as many as jobs."""
 
@@ -63,6 +66,12 @@ class ErrorGroup(Struct, frozen=True):
     first_seen_at: datetime
     last_seen_at: datetime
 
+    def contains(self, text: str) -> bool:
+        """Returns whether `ErrorFilter.text` finds the group."""
+        return (
+            text.lower() in " ".join(filter(None, (self.fingerprint, self.kind, self.error_class, self.error))).lower()
+        )
+
 
 class AffectedJob(Struct, frozen=True):
     """A job that had tries in an error group. `error` and `failed_at` are those of the last of these tries."""
@@ -108,7 +117,8 @@ class ErrorDetails(Struct, frozen=True):
 def count_messages(jobs: Iterable[tuple[str, State]], *, complete: bool) -> GroupMessages:
     """Counts the last errors of a group's jobs, each given with the job's state."""
     counts, failed = Counter[str](), Counter[str]()
-    for message, state in jobs:
+    for error, state in jobs:
+        message = message_of(error)
         # The last error of such a job is the reason for its end, and not the message of a try.
         if message.strip() and state not in (State.CANCELLED, State.EXPIRED):
             counts[message] += 1

@@ -1,5 +1,6 @@
 """The Errors pages: failures grouped by cause, and one group with its traceback and jobs."""
 
+from functools import partial
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct, structs
@@ -12,7 +13,10 @@ from rota.console.models.job_actions import BulkActionReport
 from rota.console.parameters import ExactName, Name, Params, Seconds
 from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page
+from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action
+from rota.queue.admin.io.masked_errors import masked_errors
+from rota.queue.admin.quotes import NOT_EXAMINED
 from rota.queue.failures import parse_fingerprint
 from rota.queue.monitor.error_groups import ErrorDetails, ErrorFilter, ErrorGroup, ErrorOrder
 from rota.queue.monitor.io.error_groups import ErrorGroups
@@ -60,7 +64,7 @@ async def list_error_groups(call: Call, params: ErrorQuery) -> ErrorGroupList:
         kind=params.kind, tenant=params.tenant, text=params.q, within_s=params.within, failed_only=params.failed
     )
     found = await call.read(
-        lambda database: ErrorGroups(database, call.user.viewer).page(
+        lambda database: _groups(call, database).page(
             wanted, order=params.order, offset=params.offset, limit=params.limit + 1
         )
     )
@@ -78,12 +82,13 @@ async def get_error_group(call: Call, params: ErrorGroupRef) -> ErrorDetails:
         fingerprint = parse_fingerprint(params.fingerprint)
     except ValueError as error:
         raise Problem(400, str(error), field="fingerprint") from None
-    details = await call.read(
-        lambda database: ErrorGroups(database, call.user.viewer).details(fingerprint, tenant=params.tenant)
-    )
+    details = await call.read(lambda database: _groups(call, database).details(fingerprint, tenant=params.tenant))
     if details is None:
         message = "No error group has this fingerprint. A group is deleted with the last of its jobs."
         raise Problem(404, message, field="fingerprint")
+    examined = [one for one in details.messages.counts if one.message != NOT_EXAMINED]
+    if examined != details.messages.counts:
+        details = structs.replace(details, messages=structs.replace(details.messages, counts=examined, complete=False))
     return details if call.user.payloads else structs.replace(details, traceback=None)
 
 
@@ -112,3 +117,8 @@ async def error_group_page(call: Call, params: ErrorGroupRef) -> Page:
     """One group."""
     values = {"details": await get_error_group(call, params), "tenant": params.tenant}
     return Page("errors/group.html", values, live_s=LIVE_S)
+
+
+def _groups(call: Call, database: Database) -> ErrorGroups:
+    mask = partial(masked_errors, database, call.hidden.chosen, whole=False) if call.hidden.chosen else None
+    return ErrorGroups(database, call.user.viewer, mask=mask)

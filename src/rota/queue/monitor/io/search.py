@@ -8,7 +8,7 @@ The candidates are known from the start if the filter names ids, or if one state
 """
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 from math import inf
@@ -20,6 +20,7 @@ from rota.model.ids import JobId
 from rota.queue.io.rows import job_from_row
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import State
+from rota.queue.monitor.error_texts import error_matches, stored_part
 from rota.queue.monitor.fields import FieldTests, FilterError, evidence
 from rota.queue.monitor.io.fields import FieldQuery
 from rota.queue.monitor.io.statistics import WITHOUT_TENANT, Spawn, Statistics, monitor_statements, scope_of, scopes_of
@@ -43,6 +44,9 @@ NEWEST_MIN: Final = 2000
 NEWEST_PER_CANDIDATE: Final = 12
 """How many more are read for each candidate that is asked for."""
 
+type MaskErrors = Callable[[Database, Sequence[str], Mapping[JobId, str]], Awaitable[Mapping[JobId, str]]]
+"""Given the names of the hidden fields, returns the errors of jobs without their values."""
+
 
 class JobSearch:
     """Searches the jobs that a viewer may see.
@@ -51,9 +55,13 @@ class JobSearch:
         database: The database.
         viewer: Whose jobs to search.
         spawn: As for `Statistics`.
+        mask: Needed for a filter that has `hidden` fields and tests the error.
     """
 
-    def __init__(self, database: Database, viewer: Viewer, *, spawn: Spawn | None = None) -> None:
+    def __init__(
+        self, database: Database, viewer: Viewer, *, spawn: Spawn | None = None, mask: MaskErrors | None = None
+    ) -> None:
+        self._mask = mask
         self._database = database
         self._sql = monitor_statements(database)
         self._queue_sql = queue_statements(database)
@@ -268,13 +276,24 @@ class JobSearch:
         size = limit
         while candidates and len(found) < limit:
             rows = await self._possible_matches(wanted, candidates, size, fields)
-            matching = (row["id"] for row in rows if not wanted.has_fields or fields.matches(row))
+            with_error = await self._with_error(wanted, rows)
+            matching = (row["id"] for row in with_error if not wanted.has_fields or fields.matches(row))
             found += islice(matching, limit - len(found))
             if len(rows) < size:
                 break
             candidates = candidates[candidates.index(rows[-1]["id"]) + 1 :]
             size *= GROWTH
         return found
+
+    async def _with_error(self, wanted: SearchFilter, rows: Sequence[Any]) -> Sequence[Any]:
+        """Returns the rows whose error matches as the user sees it."""
+        if not wanted.tests_error:
+            return rows
+        errors: Mapping[JobId, str] = {row["id"]: row["last_error"] for row in rows}
+        if wanted.hidden:
+            assert self._mask is not None, "the stored error would confirm a guess of a hidden value"
+            errors = await self._mask(self._database, wanted.hidden, errors)
+        return [row for row in rows if error_matches(wanted, errors[row["id"]])]
 
     async def _fields(self, wanted: SearchFilter) -> FieldQuery:
         """Returns the filter's conditions on fields. All rounds of a search use the same signatures."""
@@ -310,8 +329,7 @@ class JobSearch:
             substates=wanted.substates or None,
             worker=wanted.worker,
             queues=wanted.queues or None,
-            error=wanted.error,
-            message=wanted.message,
+            error=stored_part(wanted),
             reader=self._viewer.tenant,
             **fields.parameters,
         )

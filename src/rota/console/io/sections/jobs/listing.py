@@ -22,6 +22,7 @@ from rota.console.views import LIVE_S, Page, Redirect
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, Action
+from rota.queue.admin.io.masked_errors import masked_errors
 from rota.queue.monitor.fields import FilterError
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.io.search import JobSearch, WorkflowSearch
@@ -71,7 +72,8 @@ async def list_jobs(call: Call, params: JobListParams) -> JobList:
     below = None if params.cursor is None else JobId(params.cursor)
 
     async def search(database: Database) -> tuple[SearchPage, list[ListedJob]]:
-        jobs = (WorkflowSearch if params.workflows else JobSearch)(database, call.user.viewer, spawn=call.spawn)
+        search_type = WorkflowSearch if params.workflows else JobSearch
+        jobs = search_type(database, call.user.viewer, spawn=call.spawn, mask=masked_errors)
         try:
             page = await jobs.page(wanted, limit=params.limit, below=below)
         except FilterError as error:

@@ -3,11 +3,12 @@
 -- Parameters: $ids uuid[] (descending), $limit integer, $without_tenant boolean (also jobs without a tenant).
 --   Each null for any: $kinds text[], $states text[], $substates text[] (of queued jobs), $tenant text, $due boolean,
 --   $batch_id uuid, $parent_id uuid, $worker text, $queues text[], created $since and $until timestamptz, $ended_since
---   and $ended_until timestamptz, $as_of timestamptz (not changed after it), $error text (part of the last error),
---   $message text (all of it). $reader text is the reader's tenant (null: none), who cannot test a hidden error.
+--   and $ended_until timestamptz, $as_of timestamptz (not changed after it), $error text (a part of the last error).
+--   $reader text is the reader's tenant (null: none), who cannot test an error that is hidden from it.
 --   From rota.queue.monitor.io.fields: $plans jsonb (the plan for each sort of job), $fields jsonb (the conditions of
 --   each plan), $reads jsonb (the paths that it returns), $chars integer (how much of each value).
--- Rows, newest first: id uuid, kind text, place text, state text, plan integer, stored text[] (JSON, for each read).
+-- Rows, newest first: id uuid, kind text, place text, state text, plan integer, stored text[] (JSON, for each read),
+--   and with $error, last_error text.
 -- Locks: none.
 -- Index: the primary keys, one lookup in each for every id.
 WITH field AS MATERIALIZED (
@@ -20,7 +21,8 @@ WITH field AS MATERIALIZED (
     SELECT r.plan, r.number, r.in_payload, r.path
     FROM jsonb_to_recordset($reads::jsonb) AS r (plan integer, number integer, in_payload boolean, path text[])
 )
-SELECT j.id, j.kind, j.place, j.state, chosen.plan, ARRAY(
+SELECT j.id, j.kind, j.place, j.state, chosen.plan,
+       CASE WHEN $error::text IS NOT NULL THEN j.last_error END AS last_error, ARRAY(
     SELECT left((CASE WHEN wanted.in_payload THEN j.payload
                       ELSE substr(j.trace, nullif(strpos(j.trace, E'\n{'), 0))::jsonb END #> wanted.path)::text,
                 $chars::integer)
@@ -43,8 +45,9 @@ WHERE ($kinds::text[] IS NULL OR j.kind = ANY ($kinds)) AND j.state = ANY ($stat
   AND ($ended_until::timestamptz IS NULL OR j.finished_at <= $ended_until)
   AND ($as_of::timestamptz IS NULL OR greatest(j.created_at, j.finished_at) <= $as_of)
   AND ($worker::text IS NULL OR j.leased_by = $worker) AND :in_queues(j, $queues)
-  AND ($error::text IS NULL OR strpos(lower(j.last_error), lower($error)) > 0 AND :shows_errors(j, $reader::text))
-  AND ($message::text IS NULL OR :error_message(j.last_error) = $message AND :shows_errors(j, $reader))
+  AND ($error IS NULL
+       OR strpos(lower(replace(replace(j.last_error, E'\r', ' '), E'\n', ' ')), lower($error)) > 0
+          AND :shows_errors(j, $reader::text))
   AND ($substates::text[] IS NULL OR j.state <> 'queued'
        OR (SELECT :substate(now()) FROM :"schema".open_jobs AS o WHERE o.id = j.id) = ANY ($substates))
   AND ($fields = '[]' OR NOT EXISTS (
