@@ -14,6 +14,7 @@ from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState, selection
 from rota.queue.admin.consequences import Consequence, SideEffects, consequences
 from rota.queue.admin.io.actions import CHUNK_MAX
+from rota.queue.admin.io.masked_errors import masked_errors
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.retries import preview, read_dependents
 from rota.queue.admin.io.statements import admin_statements
@@ -54,7 +55,7 @@ class BulkActions:
         selected = selection(action, wanted, actor=actor, as_of=as_of)
         if selected is None:
             return BulkPreview(0, True, as_of, 0 if action is Action.DELETE else None)
-        search = JobSearch(self._database, Viewer(actor.tenant))
+        search = JobSearch(self._database, Viewer(actor.tenant), mask=masked_errors)
         spared = len(await MatchingJobs(self._database, action, selected, actor=actor).spared())
         if action is not Action.DELETE:
             count, is_exact = await self._count(search, selected, now)
@@ -76,7 +77,9 @@ class BulkActions:
         if selected is None or action not in (Action.CANCEL, Action.DELETE) or set(selected.states) <= set(ENDED):
             return []
         still_open = replace(selected, states=tuple(state for state in selected.states if state not in ENDED))
-        found = await JobSearch(self._database, Viewer(actor.tenant)).ids(still_open, limit=PLANNED_MAX)
+        found = await JobSearch(self._database, Viewer(actor.tenant), mask=masked_errors).ids(
+            still_open, limit=PLANNED_MAX
+        )
         jobs = MatchingJobs(self._database, action, selected, actor=actor)
         known = consequences(await jobs.cancel_plans(found.ids, dependents_max=PLANNED_MAX))
         if found.next is not None:
@@ -89,7 +92,7 @@ class BulkActions:
         """Returns the plans of the first chunk of a retry, and those of its dependents that the filter leaves out."""
         if (selected := selection(Action.RETRY, wanted, actor=actor, as_of=as_of)) is None:
             return [], []
-        search = JobSearch(self._database, Viewer(actor.tenant))
+        search = JobSearch(self._database, Viewer(actor.tenant), mask=masked_errors)
         ids = (await search.ids(selected, limit=CHUNK_MAX, below=HIGHEST_ID)).ids
         found = await read_dependents(self._database, ids, tenant=actor.tenant, limit=CHUNK_MAX)
         left = set(found).difference(await search.matches(selected, found, CHUNK_MAX))

@@ -17,6 +17,7 @@ from rota.io.postgres.database import Database
 from rota.queue.admin.bulk import BulkAction, BulkState, selection, tally
 from rota.queue.admin.io.actions import CHUNK_MAX, JobActions
 from rota.queue.admin.io.bulk import bulk_from_row
+from rota.queue.admin.io.masked_errors import masked_errors
 from rota.queue.admin.io.matching import MatchingJobs
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.monitor.io.search import EXAMINED_MAX, JobSearch
@@ -85,7 +86,7 @@ class BulkRunner:
             return
         if bulk.unchecked_below is not None:
             # A job in which a condition cannot be checked makes the search raise.
-            search = JobSearch(self._database, Viewer(bulk.tenant))
+            search = JobSearch(self._database, Viewer(bulk.tenant), mask=masked_errors)
             checked = await search.ids(selected, limit=EXAMINED_MAX, below=bulk.unchecked_below)
             await self._sql.fetch("check_bulk.sql", bulk.id, bulk.unchecked_below, checked.next)
             return

@@ -11,6 +11,7 @@ from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.cancel_plan import CancelPlan
 from rota.queue.admin.io.actions import CHUNK_MAX, ActionTransaction, JobActions
 from rota.queue.admin.io.cancels import read_cancel_plans
+from rota.queue.admin.io.masked_errors import masked_errors
 from rota.queue.admin.next_runs import spared_runs
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
@@ -43,7 +44,7 @@ class MatchingJobs:
 
     def __init__(self, database: Database, action: Action, selected: SearchFilter, *, actor: Actor) -> None:
         self._database = database
-        self._search = JobSearch(database, Viewer(actor.tenant))
+        self._search = JobSearch(database, Viewer(actor.tenant), mask=masked_errors)
         self._actions = JobActions(database)
         self._selected = selected
         self._actor = actor
