@@ -74,18 +74,18 @@ def test_a_view_enqueues_jobs_that_the_worker_runs_and_the_admin_shows(shop: str
     # The retry in the admin must show this part of its plan.
     psql(shop, "UPDATE rota.tries SET undo_jobs = ARRAY[job_id]; UPDATE rota.ended_jobs SET progress = '{}'")
     seen = json.loads(run(shop, "visit.py", "operate"))
-    assert "0 of 1 jobs are back" in seen["after all"] and "retry it by its ID" in seen["after all"]
+    assert "1 will be skipped" in seen["after all"] and "retry it by its ID" in seen["after all"]
     assert "which may undo its work" in seen["after action"]
     assert "no frame" in seen["list"] and "no frame" in seen["detail"]
     assert seen["add"] == 403
     assert seen["after reader"] == "failed", "a read-only user changed a job"
     assert seen["foreign post"] == 403, "a cross-site request could retry a job"
-    assert "1 of 1 jobs are back in the queue" in seen["after action"] and seen["after operator"] == "queued"
+    assert "1 job was queued again" in seen["after action"] and seen["after operator"] == "queued"
     assert seen["after cancel"] == "cancelled"
 
 
 def test_the_model_takes_the_manuals_words_and_the_admin_shows_a_job(dsn: str) -> None:
-    run(dsn, "manage.py", "test", "suites.job_model", "--noinput")
+    run(dsn, "manage.py", "test", "suites.job_model", "suites.job_admin", "--noinput")
 
 
 @pytest.mark.soak
@@ -186,8 +186,8 @@ def test_the_admin_retries_dependents_and_counts_those_that_stay_queued(shop: st
         "SELECT rota.enqueue_after(ARRAY[id], 'b') FROM rota.ended_jobs, generate_series(1, 500)",
     )
     dependents, everything = json.loads(run(shop, "visit.py", "retry_all"))
-    assert ">0 of 500 jobs are back" in dependents and "select that job too" in dependents
-    assert "501 of 501 jobs are back" in everything
+    assert "500 jobs were skipped" in dependents and "Retry that job first" in dependents
+    assert "501 jobs were queued again" in everything
     assert psql(shop, "SELECT count(*) FROM rota.open_jobs") == "501"
 
 

@@ -1,15 +1,17 @@
 """Shows jobs in the Django admin, with retry and cancel actions for users who have the `operate_job` permission."""
 
-from contextlib import suppress
 from typing import Any
+from urllib.parse import unquote
 
 from django.contrib import admin
-from django.http import HttpRequest
-from django.urls import NoReverseMatch, reverse
+from django.core.exceptions import PermissionDenied
+from django.http import Http404, HttpRequest
+from django.urls import NoReverseMatch, get_script_prefix, resolve, reverse
 
 from rota.contrib.django import conf, job_details
 from rota.contrib.django.admin_actions import ActionsAdmin
 from rota.contrib.django.admin_contents import ContentsAdmin
+from rota.contrib.django.admin_search import ErrorFilter, SearchAdmin
 from rota.contrib.django.models import Job
 from rota.queue.steps import NEVER
 
@@ -31,13 +33,11 @@ _SUMMARY = (
 
 
 @admin.register(Job)
-class JobAdmin(ActionsAdmin, ContentsAdmin):
+class JobAdmin(ActionsAdmin, SearchAdmin, ContentsAdmin):
     """A read-only list of jobs. Only the two actions change jobs, and they use Rota's own SQL statements."""
 
     list_display = ("kind", "state", "tries", "due", "last_error", "finished_at", "tenant", "priority", "id")
-    list_filter = ("state",)
-    search_fields = ("id__exact", "kind__exact", "tenant__exact")
-    search_help_text = "An exact id, task or tenant"
+    list_filter = ("state", ErrorFilter)
     ordering = ("-id",)
     list_per_page = 50
     show_full_result_count = False
@@ -66,11 +66,10 @@ class JobAdmin(ActionsAdmin, ContentsAdmin):
         return _sections(self.get_fields(request, obj), obj)
 
     def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **options: Any) -> Any:
-        """Puts the job's state into the title, and links to the job in the console, if one is mounted."""
+        """Puts the job's state into the title, and links to the job in the console."""
         job = context["original"]
         context["title"] = f"{job.get_state_display().capitalize()} job"
-        with suppress(NoReverseMatch):
-            context["console_url"] = f"{reverse(conf.CONSOLE_URL_NAME).rstrip('/')}/jobs/{job.pk}"
+        context["console_url"] = _console_url(request, job)
         return super().render_change_form(request, context, *args, **options)
 
     def lookup_allowed(self, lookup: str, *args: Any, **options: Any) -> bool:
@@ -88,6 +87,17 @@ class JobAdmin(ActionsAdmin, ContentsAdmin):
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Jobs cannot be deleted by hand; retention deletes them."""
         return False
+
+
+def _console_url(request: HttpRequest, job: Job) -> str | None:
+    """Returns the URL of the job's page, if a console is mounted and would show that page to the user."""
+    try:
+        root = reverse(conf.CONSOLE_URL_NAME)
+        view = resolve("/" + unquote(root).removeprefix(get_script_prefix())).func
+        is_shown = not hasattr(view, "shows_tenant") or view.shows_tenant(request, job.tenant)
+    except NoReverseMatch, Http404, PermissionDenied:
+        return None
+    return f"{root.rstrip('/')}/jobs/{job.pk}" if is_shown else None
 
 
 def _sections(fields: list[Any], job: Job) -> list[Any]:

@@ -50,9 +50,17 @@ def console_urls(
         ignored.log_ignored(found, runs_tasks=False)
         return Console(found, authenticate=None if authenticate is None else _user_of, accounts=accounts)
 
+    def user_of(request: HttpRequest) -> User | None:
+        return None if authenticate is None else authenticate(request)
+
+    def shows_tenant(request: HttpRequest, tenant: str | None) -> bool:
+        """Tells the admin whether to link to a job of this tenant. Anybody may open the console's own login page."""
+        user = user_of(request)
+        return has_own_login if user is None else user.sees(tenant)
+
     def view(request: HttpRequest, page: str = "") -> HttpResponse:
         scope = _scope_of(request, page)
-        scope[_USER] = None if authenticate is None else authenticate(request)
+        scope[_USER] = user_of(request)
         # One byte more than the limit is enough for the console to refuse the request.
         body = request.read(BODY_BYTES_MAX + 1)
         # Open connections would keep Django from dropping its test database.
@@ -63,7 +71,7 @@ def console_urls(
         return response
 
     # The console checks for cross-site requests and for a login itself, and uses none of Django's connections.
-    vars(view).update(csrf_exempt=True, login_required=False)
+    vars(view).update(csrf_exempt=True, login_required=False, shows_tenant=shows_tenant)
     for alias in connections:
         transaction.non_atomic_requests(alias)(view)
     return include([path("", view, name=URL_NAME), path("<path:page>", view)])

@@ -3,7 +3,7 @@
 A database role may have a grant for that view alone, and then gets no details.
 """
 
-from typing import Any
+from typing import Any, Final
 
 from django.db import connections
 
@@ -13,6 +13,9 @@ from rota.queue.client.io.adapters import fetch_on_sync
 from rota.queue.declarations.queues import DEFAULT_QUEUE
 from rota.queue.io.statements import queue_sql
 from rota.queue.payloads.signatures import Signature, read_signature
+
+ENDED_READ: Final = 1000
+"""How many of the newest ended jobs are read for the tasks that no worker declares."""
 
 
 def queues_of(job: Any) -> list[str]:
@@ -39,6 +42,17 @@ def signatures(connection: Any) -> dict[str, Signature]:
         return {}
     rows = _fetch(connection, queue_sql("signatures.sql", conf.schema()), None)
     return {row["kind"]: read_signature(row["signature"]) for row in rows}
+
+
+def kinds_in_use(connection: Any) -> list[str]:
+    """Returns the kinds that workers have declared, and those of the open and the newest ended jobs."""
+    if not all(
+        _may_read(connection, table) for table in ("declared_kinds", "open_jobs", "ended_jobs", "servers", "passes")
+    ):
+        return []
+    rows = _fetch(connection, queue_sql("known_kinds.sql", conf.schema()), ENDED_READ)
+    rows += _fetch(connection, queue_sql("declared_names.sql", conf.schema()))
+    return [row["kind"] for row in rows]
 
 
 def _may_read(connection: Any, table: str) -> bool:

@@ -86,10 +86,10 @@ class _OfTasks(lookups.In):
     def as_sql(self, compiler: Any, connection: Any) -> Any:
         # Django names a task `module.function`.
         has_path = any(isinstance(name, str) and "." in name for name in self.rhs)
-        return compiler.compile(lookups.In(self.lhs, self.kinds(_signatures(connection) if has_path else {})))
+        return compiler.compile(lookups.In(self.lhs, self.kinds(known_signatures(connection) if has_path else {})))
 
 
-def _signatures(connection: Any) -> dict[str, Signature]:
+def known_signatures(connection: Any) -> dict[str, Signature]:
     """Returns the parameters of the tasks that workers have declared, and of the project's own."""
     signatures = job_details.signatures(connection)
     with suppress(SettingsError):
@@ -219,7 +219,7 @@ class _WithArgument(Func):
         (payload, _), (kind, _) = map(compiler.compile, self.get_source_expressions())
         others = {
             name: other
-            for name, signature in _signatures(connection).items()
+            for name, signature in known_signatures(connection).items()
             for other in FieldTest(PayloadMatch(self.place, "null"), signature).places
             if signature.layout != "rota" and other != self.place
         }
@@ -261,7 +261,7 @@ class ArgumentCheck(Expression):
 
     def as_sql(self, compiler: Any, connection: Any) -> tuple[str, tuple[Any, ...]]:
         """Checks the tasks that the query can select, now that it has all of its conditions."""
-        signatures = _signatures(connection)
+        signatures = known_signatures(connection)
         _, named = _tasks_beside(self, compiler.query.where, signatures)
         for kind, signature in signatures.items():
             # Celery's own tasks have parameters such as `result` and `group_id`.

@@ -16,6 +16,8 @@ from shop.models import Video
 
 from rota.contrib.django.models import Job
 
+CONFIRMED = {"shown_at": "2999-01-01T00:00:00Z"}
+
 
 def upload() -> dict[str, object]:
     """Uploads three videos: a good one, a broken one, and one whose transaction is rolled back."""
@@ -48,7 +50,7 @@ def operate() -> dict[str, object]:
     client.force_login(operator)
     everything = retry | {"select_across": "1"}
     found["after all"] = client.post("/admin/rota/job/?state=failed", everything, follow=True).content.decode()
-    found["after action"] = client.post("/admin/rota/job/", retry, follow=True).content.decode()
+    found["after action"] = client.post("/admin/rota/job/", retry | CONFIRMED, follow=True).content.decode()
     found["after operator"] = Job.objects.get(pk=failed.pk).state
     client.post("/admin/rota/job/", {"action": "cancel", "_selected_action": [str(failed.pk)]})
     found["after cancel"] = Job.objects.get(pk=failed.pk).state
@@ -78,7 +80,7 @@ def retry_all() -> list[str]:
     """Retries the cancelled jobs and then all, each in a transaction as with ATOMIC_REQUESTS. Returns the pages."""
     client = Client()
     client.force_login(User.objects.create_superuser("root"))
-    form = {"action": "retry", "select_across": "1", "_selected_action": [str(Job.objects.first().pk)]}
+    form = {"action": "retry", "select_across": "1", "_selected_action": [str(Job.objects.first().pk)], **CONFIRMED}
     post = transaction.atomic(client.post)
     return [post(f"/admin/rota/job/?{query}", form, follow=True).content.decode() for query in ("state=cancelled", "")]
 

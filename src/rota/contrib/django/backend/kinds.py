@@ -5,6 +5,7 @@ each backend and queue.
 """
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
@@ -58,6 +59,11 @@ class Route:
 def path_of(kind: str) -> str:
     """Returns the task's module path in the name of a kind."""
     return kind.partition("@")[0].rpartition(":")[2]
+
+
+def kinds_named(name: str, kinds: Iterable[str]) -> list[str]:
+    """Returns the kinds whose task has this path, or a path whose last parts are this name."""
+    return sorted(kind for kind in kinds if f".{path_of(kind)}".endswith(f".{name}"))
 
 
 def role_of(queue: str) -> str:
