@@ -9,6 +9,7 @@ from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.cancel_plan import consequences_for_page
+from rota.console.io.sections.jobs.listing import SLOW_LIVE_S
 from rota.console.io.sections.jobs.lookup import (
     JobRef,
     actor_of,
@@ -167,11 +168,9 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
     }
     if Action.RETRY in job.actions:
         values |= await plan_values(call, details.job.id, dependents_max=DEPENDENTS_READ)
-    # A done job cannot change, but its batch, its related jobs and its runner jobs can.
-    settled = job.state is State.DONE and job.batch is None and not related
-    settled = settled and all(one.state in ENDED for one in runner_jobs)
+    # The page of an ended job stays live: its last log records are written after its end, and it may be retried.
     live_s = PROGRESS_EVERY_S if job.state is State.LEASED and job.place == "worker" else LIVE_S
-    return Page("jobs/job.html", values, live_s=None if settled or params.all_tries else live_s)
+    return Page("jobs/job.html", values, live_s=SLOW_LIVE_S if params.all_tries else live_s)
 
 
 @section.page("/jobs/{id}/log", payloads=True)
@@ -181,7 +180,7 @@ async def job_log_page(call: Call, params: JobLogParams) -> Page:
     require_contents(details)
     log = await _log(call, details.job, params.limit)
     values = {"job": details.job, "log": [log_row(line) for line in log.lines]}
-    return Page("jobs/log.html", values, live_s=None if details.job.state in ENDED else LIVE_S)
+    return Page("jobs/log.html", values, live_s=LIVE_S)
 
 
 def _may_signal(call: Call, job: JobRow) -> bool:
