@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.claims import AS_WORKER
 from tests.integration.console.browser import ZONE, expect
 from tests.integration.console.routes import GET_PATHS
 from tests.integration.console.sites import check_page, text_of
@@ -58,7 +59,7 @@ async def test_no_page_shows_a_time_in_utc(site):
     await database.fetch("UPDATE rota.ended_jobs SET state = 'done' WHERE id = $1", done.id)
     await database.fetch(
         "UPDATE rota.open_jobs SET state = 'leased', lease_epoch = 1, tries = 1, leased_by = 'web:1', "
-        "started_at = now(), heartbeat_at = now(), lease_until = now() + '1 hour' WHERE id = $1",
+        f"started_at = now(), heartbeat_at = now(), lease_until = now() + '1 hour' WHERE id = $1 AND {AS_WORKER}",
         running.id,
     )
     await site.app.pause("report", for_s=3600)
@@ -69,6 +70,7 @@ async def test_no_page_shows_a_time_in_utc(site):
     paths += [f"/jobs/{job.id}" for job in (later, running, done, cancelled)]
     paths += [f"/jobs/{cancelled.id}/retry", "/?period=week", "/jobs?ended_since=2026-07-01T12:00:00Z"]
     assert {path: found for path in paths if (found := TIME_IN_UTC.findall(shown(await client.get(path))))} == {}
+    assert "The lease lasts until" in shown(await client.get(f"/jobs/{running.id}"))
     assert TIME_IN_UTC.search((await client.get(f"/api/jobs/{later.id}/why")).text)
 
 

@@ -20,10 +20,16 @@ from rota.errors import DatabaseAway
 from rota.formats.durations import measured
 from rota.formats.text import visible
 from rota.io import terminal
+from rota.queue.io.overrides import read_overrides
 from rota.queue.io.store import Store
+from rota.queue.monitor.health import has_findings
+from rota.queue.monitor.io.backlogs import read_backlogs
 from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.silent_workers import read_silent
 from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.monitor.limit_health import examine_limits
 from rota.queue.monitor.queues import QueueSummary
+from rota.queue.monitor.silent_workers import examine_silent
 from rota.queue.monitor.summary import RATE_S, KindSummary, ServerSummary, Summary, summarize
 lazy from rota.io.full_screen import FullScreen
 
@@ -80,8 +86,8 @@ async def read_summary(queries: MonitorQueries) -> Summary:
     ended = await queries.ended(within_s=RATE_S)
     store = Store(queries.database)
     now = await store.clock()
-    servers = []
-    for server in await store.servers():
+    registered, servers = await store.servers(), []
+    for server in registered:
         if not server.live:
             continue
         seen_ago_s = (now - server.seen_at).total_seconds()
@@ -91,7 +97,9 @@ async def read_summary(queries: MonitorQueries) -> Summary:
             )
         )
     page = await queries.queues()
-    summary = replace(summarize(counts, ended, servers), queues=page.queues)
+    backlogs = await read_backlogs(queries.database, counts, registered, await read_overrides(queries.database))
+    checks = examine_silent(await read_silent(queries.database, registered), registered) + examine_limits(backlogs)
+    summary = replace(summarize(counts, ended, servers), queues=page.queues, checks=checks)
     if not any(row.later for row in summary.kinds):
         return summary
     return replace(summary, waits=await WaitQueries(queries.database).counts())
@@ -185,6 +193,9 @@ def _notice(now: Summary) -> Text:
     orphans = ", ".join(row.kind for row in now.kinds if row.due and not row.taken)
     if orphans:
         return Text(f"no worker runs: {terminal.plain(orphans)}", style="bold red")
+    for check in now.checks:
+        if has_findings([check]):
+            return Text(visible(check.words), style="yellow")
     due = {row.kind: row.due for row in now.kinds if row.due}
     with_due_jobs = [row for row in now.servers if row.facts.sharing(due) and not row.draining]
     full = sum(row.concurrency_used >= row.facts.concurrency for row in with_due_jobs)

@@ -11,6 +11,7 @@ from rota.queue.fleet.servers import ServerRow
 from rota.queue.job import State
 from rota.queue.monitor.health import Check
 from rota.queue.monitor.overview import Failure, JobCount, counted_at
+from rota.queue.monitor.silent_workers import SilentWorker
 
 IsoTime = Annotated[str, Meta(extra_json_schema={"format": "date-time"})]
 
@@ -78,7 +79,8 @@ class WorkerInfo(Struct, frozen=True):
 
     It can run `capacity` jobs at once. The tasks with `shares_concurrency` have `concurrency` slots together.
     `running` can exceed `capacity`, because a job that waits for another job's result frees its slot.
-    `role` names its queues.
+    `role` names its queues. For an unresponsive worker, `running` counts the jobs whose leases it still has, and
+    `lost_jobs` the others that it was running, by their current state.
     """
 
     name: str
@@ -94,6 +96,7 @@ class WorkerInfo(Struct, frozen=True):
     capacity: int
     concurrency: int | None
     concurrency_used: int
+    lost_jobs: dict[State, int]
 
 
 class WorkerList(Struct, frozen=True):
@@ -159,11 +162,12 @@ def queue_overview(counts: Sequence[JobCount], failed: Sequence[Failure], orphan
     return QueueOverview(_add_up(counts), kinds, list(failed), counted_at(counts))
 
 
-def worker_info(row: ServerRow) -> WorkerInfo:
-    """Describes a registered worker."""
+def worker_info(row: ServerRow, silent: SilentWorker | None = None) -> WorkerInfo:
+    """Describes a registered worker. `silent` replaces the running jobs of its last report."""
+    running = row.running if silent is None else silent.held
     shared = row.facts.sharing(row.kinds)
     kinds = [
-        WorkerKind(kind, row.running.get(kind, 0), limit, kind in shared)
+        WorkerKind(kind, running.get(kind, 0), limit, kind in shared)
         for kind, limit in sorted(row.facts.reachable(row.kinds).items())
     ]
     return WorkerInfo(
@@ -176,10 +180,11 @@ def worker_info(row: ServerRow) -> WorkerInfo:
         kinds=kinds,
         started_at=row.started_at,
         seen_at=row.seen_at,
-        running=sum(row.running.values()),
+        running=sum(running.values()),
         capacity=row.facts.capacity(row.kinds),
         concurrency=row.facts.concurrency or None,
-        concurrency_used=row.facts.concurrency_used(row.running),
+        concurrency_used=row.facts.concurrency_used(running),
+        lost_jobs={} if silent is None else dict(silent.lost),
     )
 
 

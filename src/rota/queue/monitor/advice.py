@@ -6,7 +6,7 @@ from rota.formats.hints import ROTA
 
 # The console's remedies.html has a button for each action and each page.
 Action = Literal["retry", "run_now", "skip", "wake", "cancel", "force_cancel", "resume", "reset_limits"]
-Page = Literal["job", "steps", "limits", "key_limit", "target", "runners"]
+Page = Literal["job", "steps", "limits", "key", "key_limit", "due_jobs", "running_jobs", "target", "runners"]
 
 
 class Remedy:

@@ -19,6 +19,8 @@ from rota.queue.fleet.overrides import LimitOverride
 from rota.queue.fleet.servers import OrphanKind, ServerRow
 from rota.queue.monitor.advice import Advice
 from rota.queue.monitor.health import Check, Level
+from rota.queue.monitor.limit_health import Backlog, examine_limits
+from rota.queue.monitor.silent_workers import SilentWorker, examine_silent
 from rota.queue.pause import Pause
 
 WORKERS_NAMED: Final = 3
@@ -52,6 +54,8 @@ class FleetHealth:
         failing: The housekeeping tasks that keep failing in workers and gateways.
         overrides: The limits that operators have set in place of the code's.
         connections_allowed: The connection limit of the server, the database or the role.
+        silent: Those of `servers` that are not live.
+        backlogs: The largest backlogs that have a limit.
     """
 
     now: datetime
@@ -65,17 +69,21 @@ class FleetHealth:
     failing: Sequence[FailingTask] = ()
     overrides: Sequence[LimitOverride] = ()
     connections_allowed: int = 100
+    silent: Sequence[SilentWorker] = ()
+    backlogs: Sequence[Backlog] = ()
 
 
 def examine_fleet(fleet: FleetHealth) -> list[Check]:
     """Checks the workers and the jobs."""
     return [
         *_servers(fleet),
+        *examine_silent(fleet.silent, fleet.servers),
         *_connections(fleet),
         *_orphans(fleet),
         *_leases(fleet),
         *_housekeeping(fleet),
         *_pauses(fleet),
+        *examine_limits(fleet.backlogs),
         *_limits(fleet),
     ]
 
@@ -97,7 +105,6 @@ def _servers(fleet: FleetHealth) -> Iterator[Check]:
     yield Check("servers", Level.OK, f"{len(live)} live")
     yield from _settings(live)
     yield from _versions(live)
-    yield from _silent_workers(fleet)
 
 
 def _no_worker(fleet: FleetHealth) -> Check:
@@ -114,17 +121,6 @@ def _versions(live: Sequence[ServerRow]) -> Iterator[Check]:
         shown = " | ".join(f"{version}: {_some(holders)}" for version, holders in sorted(versions.items()))
         advice = "Upgrade them to the same version, unless a rollout is in progress."
         yield Check("servers", Level.WARNING, f"workers run different versions of Rota: {shown}", advice)
-
-
-def _silent_workers(fleet: FleetHealth) -> Iterator[Check]:
-    silent = []
-    for server in fleet.servers:
-        if not server.live:
-            silent_s = (fleet.now - server.seen_at).total_seconds()
-            silent.append(f"{server.holder} ({silent_s:.0f} s ago)")
-    if silent:
-        advice = "They were killed or lost their connection. Their jobs are requeued when their leases expire."
-        yield Check("servers", Level.NOTE, f"stopped reporting without shutting down: {', '.join(silent)}", advice)
 
 
 def _settings(live: Sequence[ServerRow]) -> Iterator[Check]:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts
 from rota.queue.job import State
+from rota.queue.monitor.health import Check
 from rota.queue.monitor.overview import EndedCount, JobCount, counted_at
 from rota.queue.monitor.queues import QueueSummary
 from rota.queue.monitor.waits import WaitCounts
@@ -99,7 +100,8 @@ class Summary:
     """All rows of the view. The kinds with the most due jobs come first.
 
     `as_of` is the time at which the queued jobs of a long queue were counted, or None if all numbers are current.
-    `waits` counts the later jobs that wait at a step or for other jobs.
+    `waits` counts the later jobs that wait at a step or for other jobs. `checks` are those of `rota doctor` for
+    silent workers and for limits.
     """
 
     kinds: Sequence[KindSummary]
@@ -107,6 +109,7 @@ class Summary:
     as_of: datetime | None = None
     waits: WaitCounts = field(default_factory=WaitCounts)
     queues: Sequence[QueueSummary] = ()
+    checks: Sequence[Check] = ()
 
     @property
     def running(self) -> int:

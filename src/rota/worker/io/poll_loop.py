@@ -18,6 +18,7 @@ from rota.model.ids import JobId
 from rota.queue.crashes import is_strict
 from rota.queue.failures import Failure
 from rota.queue.fleet.capacity_report import ServerFacts
+from rota.queue.fleet.liveness import REPORT_GAP_S_MAX
 from rota.queue.io.enqueue import BATCHES_MAX
 from rota.queue.job import State
 from rota.queue.monitor.io.recorder import StatsRecorder
@@ -125,7 +126,7 @@ class PollLoop:
             self.registered.set()
             backoff.reset()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._poll_s * (0.9 + 0.2 * self._random.random())):
+                async with asyncio.timeout(min(self._poll_s, REPORT_GAP_S_MAX) * (0.9 + 0.2 * self._random.random())):
                     await self._stopping.wait()
 
     async def poll(self) -> None:

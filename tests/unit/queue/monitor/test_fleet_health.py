@@ -10,6 +10,7 @@ from rota.model.ids import Holder
 from rota.queue.fleet.servers import OrphanKind, ServerRow
 from rota.queue.monitor.fleet_health import FleetHealth, examine_fleet
 from rota.queue.monitor.health import Check, Level
+from rota.queue.monitor.silent_workers import SilentWorker
 from rota.queue.pause import Pause, PauseScope
 from rota.settings import Settings
 from rota.settings.shared import shared_values
@@ -60,7 +61,8 @@ def test_healthy_workers_pass_every_check() -> None:
          "settings: lease_s is 60 on web-2:1:b and the default on web-1:1:a", "the same settings"),
         ({"servers": [ONE, replace(TWO, version="1.1")]}, "servers", "warning",
          "different versions of Rota: 1.0: web-1:1:a | 1.1: web-2:1:b", "rollout"),
-        ({"servers": [ONE, replace(TWO, live=False, seen_at=ago(90), settings={"lease_s": "6"})]}, "servers", "note",
+        ({"servers": [ONE, replace(TWO, live=False, seen_at=ago(90), settings={"lease_s": "6"})],
+          "silent": [SilentWorker(TWO, 90)]}, "servers", "note",
          "stopped reporting without shutting down: web-2:1:b (90 s ago)", "when their leases expire"),
         ({"orphans": [OrphanKind("report", ago(600), is_pass=False)]}, "kinds", "warning",
          "no live worker runs the task report, and its oldest job has been due for 10 min", "check the name"),

@@ -38,6 +38,7 @@ from rota.queue.fleet.servers import OrphanKind
 from rota.queue.io.store import Store
 from rota.queue.monitor.health import Check, Level, has_findings
 from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.silent_workers import read_silent
 from rota.queue.monitor.io.webhooks import troubled_targets
 from rota.queue.monitor.overview import FAILED_MAX, Overview
 from rota.queue.monitor.series import Series, Span
@@ -147,7 +148,9 @@ async def list_workers(call: Call, params: Params) -> WorkerList:
     """List the workers and the tasks that each runs. A worker reports every 15 seconds."""
 
     async def load() -> WorkerList:
-        return WorkerList([worker_info(row) for row in await Store(call.database).servers()])
+        servers = await Store(call.database).servers()
+        silent = {one.row.holder: one for one in await read_silent(call.database, servers)}
+        return WorkerList([worker_info(row, silent.get(row.holder)) for row in servers])
 
     return await call.cached("workers", load)
 

@@ -16,7 +16,9 @@ from rota.queue.io.statements import queue_sql
 from rota.queue.io.store import Store
 from rota.queue.monitor.fleet_health import FailingTask, FleetHealth
 from rota.queue.monitor.health import Check, Health, Level, TableHealth, VacuumHold
+from rota.queue.monitor.io.backlogs import read_backlogs
 from rota.queue.monitor.io.queries import MonitorQueries
+from rota.queue.monitor.io.silent_workers import read_silent
 from rota.queue.monitor.io.statistics import Spawn, monitor_statements
 from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import counted_at
@@ -64,18 +66,21 @@ async def read_fleet(database: Database, *, spawn: Spawn | None = None) -> Fleet
     counts = await MonitorQueries(database, spawn=spawn).counts(ended=False)
     last_tries = await database.fetch(queue_sql("lapsed_last_tries.sql", database.target.schema))
     failing = await monitor_statements(database).fetch("housekeeping_failures.sql", LIVE_S)
+    servers, overrides = await store.servers(), await read_overrides(database)
     return FleetHealth(
         now=await store.clock(),
-        servers=await store.servers(),
+        servers=servers,
         orphans=await store.orphan_kinds(),
         overdue={one.kind: one.overdue for one in counts if one.overdue},
         due=sum(one.due for one in counts),
         due_as_of=counted_at(counts),
         pauses=await store.pauses(),
-        overrides=await read_overrides(database),
+        overrides=overrides,
         last_tries={row["kind"]: row["count"] for row in last_tries},
         failing=[FailingTask(**row) for row in failing],
         connections_allowed=await MonitorQueries(database).connections_allowed(),
+        silent=await read_silent(database, servers),
+        backlogs=await read_backlogs(database, counts, servers, overrides),
     )
 
 

@@ -14,7 +14,7 @@ from rota.console.problems import Problem
 from rota.console.views import LIVE_S, Page
 from rota.queue.admin.details import TEXT_CHARS_MAX
 from rota.queue.admin.timeline import Timeline
-from rota.queue.job import JobRow, State
+from rota.queue.job import JobRow
 
 PAGE_STEPS: Final = 100
 RESULT_CHARS_SHOWN: Final = 2000
@@ -88,7 +88,7 @@ async def steps_page(call: Call, params: StepsPageParams) -> Page:
         "links": page_links(timeline, params.start, size=PAGE_STEPS, more=more),
         "may_retry": may_clear_steps(call, job),
     }
-    return Page("jobs/steps.html", values, live_s=None if job.state is State.DONE else LIVE_S)
+    return Page("jobs/steps.html", values, live_s=LIVE_S)
 
 
 async def _page(call: Call, job: JobRow, after: int, *, limit: int, result_chars: int) -> tuple[Timeline, bool]:
