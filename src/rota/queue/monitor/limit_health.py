@@ -8,7 +8,7 @@ from typing import Final
 
 from rota.formats.durations import duration
 from rota.formats.hints import ROTA
-from rota.queue.fleet.overrides import LimitOverride, limits_of, workers_of
+from rota.queue.fleet.overrides import LimitOverride, workers_of
 from rota.queue.fleet.servers import ServerRow
 from rota.queue.limits import NO_LIMITS, Limits, Override, Rate
 from rota.queue.monitor.advice import Advice, Remedy
@@ -67,7 +67,7 @@ def limits_in_effect(kind: str, servers: Sequence[ServerRow], overrides: Sequenc
     declared = Override.from_dict(values).applied_to(Limits(tenant=values.get("tenant")))
     for one in overrides:
         if one.kind == kind:
-            return limits_of(one.worker_limit, one.fleet_limit, one.rate_count, one.rate_s).applied_to(declared)
+            return one.limits.applied_to(declared)
     return declared
 
 
