@@ -359,6 +359,9 @@ function showPage(html) {
 
 async function submit(form, button) {
   const question = button?.dataset.confirm ?? form.dataset.confirm;
+  // The request is fixed now, so that a confirmation acts on what the user clicked.
+  const action = button?.getAttribute("formaction") ?? form.getAttribute("action");
+  const body = new URLSearchParams(new FormData(form, button));
   if (form.hasAttribute("aria-busy") || (question && !(await confirmed(question, button?.textContent.trim())))) return;
   clearFormErrors();
   form.setAttribute("aria-busy", "true");
