@@ -16,8 +16,8 @@ from rota.queue.monitor.advice import Advice
 
 TEXT_FIELDS: Final = frozenset({
     "error", "last_error", "traceback", "reason", "response", "progress_text",
-    "key", "dedupe_key", "order_key", "limit_key", "key_limit", "waiting_for_key", "options", "kept",
-    "note", "notes", "message", "warnings", "headline", "words", "details", "opens",
+    "key", "dedupe_key", "order_key", "limit_key", "key_limit", "waiting_for_key", "options",
+    "note", "notes", "message", "warnings", "headline", "words", "details", "opens", "advice",
 })  # fmt: skip
 """The fields that may quote a job's data. Every string in them is a text, except in a further record."""
 _JOB_FIELDS: Final = ("job_id", "first_id", "id")
@@ -72,7 +72,9 @@ def _changes(fields: Iterable[tuple[Any, Any]], owner: Owner | None, rewrite: Re
 
 def _text(text: str, owner: Owner, rewrite: Rewrite) -> str:
     if isinstance(text, Advice):
-        return Advice(rewrite(owner, text), *text.remedies, note=rewrite(owner, text.note))
+        # The link to a key's page has the key.
+        remedies = [one for one in text.remedies if rewritten(one.values, owner, rewrite) == one.values]
+        return Advice(rewrite(owner, text), *remedies, note=rewrite(owner, text.note))
     if type(text) is not str:  # The member of an enum.
         return text
     new = rewrite(owner, text)

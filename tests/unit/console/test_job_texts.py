@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from rota.console.job_texts import Owner, owners_in, rewritten
 from rota.queue.job import State
-from rota.queue.monitor.advice import see_job
+from rota.queue.monitor.advice import Advice, Remedy
 
 A, B, C = (UUID(int=number) for number in (1, 2, 3))
 
@@ -51,6 +51,6 @@ def test_a_value_without_texts_of_jobs_is_not_copied():
     assert rewritten(value, None, signed) is value
 
 
-def test_advice_keeps_its_remedies():
-    advice = see_job(B)
-    assert rewritten(Job(A, "k", advice), None, signed).error.remedies == advice.remedies
+def test_advice_keeps_its_remedies_except_those_that_quote_a_text():
+    advice = Advice("Raise it", Remedy("job", id=B), Remedy("key_limit", key="k"))
+    assert rewritten(Job(A, "k", advice), None, signed).error.remedies == advice.remedies[:1]

@@ -1,7 +1,9 @@
 """Masks the texts that quote hidden values, on their way to a user or to the audit log."""
 
+import re
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from typing import Any
+from functools import reduce
+from typing import Any, Final
 from uuid import NIL, UUID
 
 import msgspec
@@ -15,7 +17,10 @@ from rota.io.postgres.statements import Statements
 from rota.model.ids import JobId
 from rota.queue.admin.hidden_fields import JobMask, PayloadMask
 from rota.queue.monitor.fields import PLAIN
+from rota.queue.monitor.health import Check
 from rota.webhooks.io.client import SQL as WEBHOOK_SQL
+
+_ID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 async def run_masked[P: Params, R](handler: Callable[[Call, P], Awaitable[R]], call: Call, params: P) -> R:
@@ -45,6 +50,18 @@ async def masked[T](call: Call, value: T, owner: Owner | None = None) -> T:
         return deliveries[one.id].response(text) if one.is_delivery else jobs[JobId(one.id)].text(text)
 
     result: T = rewritten(value, owner, mask)
+    return result
+
+
+async def masked_checks(call: Call, checks: list[Check]) -> list[Check]:
+    """Masks each health check with the masks of all jobs that it names, because it may quote their keys."""
+    if not call.hidden.chosen:
+        return checks
+    result = []
+    for check in checks:
+        ids = [JobId(UUID(found)) for found in _ID.findall(f"{check.words} {check.advice}")]
+        masks = await call.masks.of(ids, whole=True)
+        result.append(reduce(lambda one, mask: masked_with(mask, one), masks.values(), check))
     return result
 
 

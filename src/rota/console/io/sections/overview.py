@@ -13,7 +13,7 @@ from msgspec import structs
 
 from rota.console.access import Role
 from rota.console.io.call import Call
-from rota.console.io.masking import masked
+from rota.console.io.masking import masked, masked_checks
 from rota.console.io.section import Section
 from rota.console.io.sections.limits import list_limits
 from rota.console.io.sections.pauses import PauseList, list_pauses
@@ -170,7 +170,7 @@ async def check_health(call: Call, params: Params) -> HealthReport:
             # A missing grant or certificate must not take the rest of the Overview with it.
             log.warning("health checks failed", error=str(error))
             checks = [Check("console", Level.WARNING, "the checks could not run", "The console's log has the reason.")]
-        return HealthReport(not has_findings(checks), checks)
+        return HealthReport(not has_findings(checks), await masked_checks(call, checks))
 
     return await call.state.cached("health", load, for_s=HEALTH_CACHE_S)
 

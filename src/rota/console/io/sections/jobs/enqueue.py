@@ -9,6 +9,7 @@ from msgspec import Meta, Raw, Struct
 
 from rota.console.access import Role
 from rota.console.io.call import Call
+from rota.console.io.masking import masked_with
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import find_job, job_counts, require_contents
 from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with
@@ -133,7 +134,7 @@ async def enqueue_page(call: Call, params: EnqueuePageParams) -> Page:
     options = {
         "inputs": inputs_for(call, JOB_FIELDS),
         "edited": {name: value for name, value in given_fields(job).items() if name in edited},
-        "kept": _kept_by_copy(job),
+        "kept": masked_with(await call.masks.of_job(job.id), _kept_by_copy(job)) if job else {},
     }
     return Page("jobs/new.html", values | options)
 
