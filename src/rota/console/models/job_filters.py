@@ -55,7 +55,10 @@ ErrorText = Annotated[
 ErrorMessage = Annotated[
     str,
     Meta(
-        min_length=1, max_length=1000, description="One of the `messages` of an error group.", extra={"verbatim": True}
+        min_length=1,
+        max_length=1000,
+        description="One of the `messages` of an error group.",
+        extra={"verbatim": True, "not_blank": True},
     ),
 ]
 
