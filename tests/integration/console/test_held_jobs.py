@@ -123,9 +123,8 @@ async def test_the_pages_of_a_done_job_stay_live_for_its_last_log_records(app, s
 @pytest.mark.ci
 async def test_the_overview_of_held_jobs_is_accessible(app, site):
     database = await app._database()
-    jobs = await app.enqueue_many([app.new("film")] * 3)
+    await app.enqueue_many([app.new("film")] * 3)
     await database.fetch(FROZEN)
-    await database.fetch("UPDATE rota.open_jobs SET lease_until = now() - interval '30 s' WHERE id = $1", jobs[0].id)
     async with working(app):
         await hold_at_limits(app)
         page = await site.page("/")

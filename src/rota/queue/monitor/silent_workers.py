@@ -36,7 +36,8 @@ class SilentWorker:
 def examine_silent(silent: Sequence[SilentWorker], servers: Sequence[ServerRow]) -> list[Check]:
     """Warns of the silent workers that hold jobs or that no other has replaced, and notes the rest."""
     takers = [server for server in servers if server.live and not server.draining]
-    checks, others = [], []
+    checks: list[Check] = []
+    others = []
     for worker in sorted(silent, key=lambda one: -sum(one.held.values())):
         check = _finding(worker, takers)
         if check is not None and len(checks) < NAMED_MAX:

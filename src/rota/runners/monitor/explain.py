@@ -277,6 +277,7 @@ def _leased(row: JobRow, job: RunnerJob, facts: RunnerFacts) -> Blocker:
             details,
             "wait: each gateway checks every 10 s" if facts.gateways else f"{ROTA} gateway, since none is running",
         )
+    assert row.lease_until is not None, "a running job has a lease"
     details.append(f"The lease holds until {viewer_time.clock(row.lease_until)}, {duration(left_s)} from now.")
     if facts.all_reported and job.runner_id not in {runner.runner_id for runner in facts.runners}:
         details.append(
