@@ -362,10 +362,10 @@ async def test_the_spaces_around_a_tenant_count(site, app):
     client = await site.client()
     plain, spaced = [await one(app, tenant=tenant) for tenant in ("acme", "acme ")]
     assert await listed(client, tenant="acme ") == texts(spaced)
-    await finished(client, await client.post("/api/bulk-actions", json={"action": "delete", "tenant": "acme "}))
-    assert await listed(client) == texts(plain)
     await client.submit("pause", scope="tenant", name="acme ")
     assert [pause.name for pause in await app.pauses()] == ["acme "]
+    await finished(client, await client.post("/api/bulk-actions", json={"action": "delete", "tenant": "acme "}))
+    assert await listed(client) == texts(plain)
     account = await client.post("/api/accounts", json={"name": "ann", "password": str(uuid4()), "tenant": "acme "})
     assert (account.status_code, account.json()["field"]) == (400, "tenant")
 

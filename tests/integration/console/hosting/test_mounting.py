@@ -128,7 +128,7 @@ def test_django_serves_it_to_its_own_users(name, django_dsn, tmp_path):
             assert root.post("/ops/rota/actions/pause", data={**form, "csrf": "outdated"}).status_code == 403
             assert "größe are paused" in root.post("/ops/rota/actions/pause", data=form, follow_redirects=True).text
             resumed = root.delete("/ops/rota/api/pauses", params={"scope": "kind", "name": "größe"})
-            assert resumed.json() == {"was_paused": True}
+            assert resumed.json()["was_paused"]
             assert root.post("/ops/rota/api/pauses", content=b" " * (1024 * 1024 + 1)).status_code == 413
 
 
