@@ -36,17 +36,3 @@ CREATE UNLOGGED TABLE :"schema".pending_holds (
 ALTER TABLE :"schema".steps ADD COLUMN xact_origin text;
 ALTER TABLE :"schema".declared_kinds ADD COLUMN signature jsonb;
 ALTER TABLE :"schema".passes ADD COLUMN app jsonb;
-ALTER TABLE :"schema".auth_failures ADD COLUMN refusals bigint NOT NULL DEFAULT 0;
-ALTER TABLE :"schema".console_audit ADD COLUMN is_copy boolean NOT NULL DEFAULT false;
-ALTER TABLE :"schema".gateways ADD COLUMN runner_url text;
-
-ALTER TABLE :"schema".bulk_actions
-    ADD COLUMN dependents bigint NOT NULL DEFAULT 0,
-    ADD COLUMN later_dependents bigint NOT NULL DEFAULT 0,
-    ADD COLUMN paused bigint NOT NULL DEFAULT 0,
-    ADD COLUMN unchecked_below uuid;
-ALTER TABLE :"schema".all_bulk_actions
-    ADD COLUMN dependents bigint NOT NULL DEFAULT 0,
-    ADD COLUMN later_dependents bigint NOT NULL DEFAULT 0,
-    ADD COLUMN paused bigint NOT NULL DEFAULT 0,
-    ADD COLUMN unchecked_below uuid;

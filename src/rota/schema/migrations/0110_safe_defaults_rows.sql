@@ -1,5 +1,4 @@
 -- Indexes and fills the columns of the previous migration.
--- routines: efd4d9d985
 
 INSERT INTO :"schema".retention_periods (setting, kind, keep_s, origin, since, seen_at)
 SELECT p.setting, r.kind, p.keep_s, 'task', now(), now()

@@ -1,0 +1,17 @@
+-- Stores what the console reports: refused logins, a gateway's URL and the side effects of a bulk action.
+-- routines: 88fedb36ce
+
+ALTER TABLE :"schema".auth_failures ADD COLUMN refusals bigint NOT NULL DEFAULT 0;
+ALTER TABLE :"schema".console_audit ADD COLUMN is_copy boolean NOT NULL DEFAULT false;
+ALTER TABLE :"schema".gateways ADD COLUMN runner_url text;
+
+ALTER TABLE :"schema".bulk_actions
+    ADD COLUMN dependents bigint NOT NULL DEFAULT 0,
+    ADD COLUMN later_dependents bigint NOT NULL DEFAULT 0,
+    ADD COLUMN paused bigint NOT NULL DEFAULT 0,
+    ADD COLUMN unchecked_below uuid;
+ALTER TABLE :"schema".all_bulk_actions
+    ADD COLUMN dependents bigint NOT NULL DEFAULT 0,
+    ADD COLUMN later_dependents bigint NOT NULL DEFAULT 0,
+    ADD COLUMN paused bigint NOT NULL DEFAULT 0,
+    ADD COLUMN unchecked_below uuid;
