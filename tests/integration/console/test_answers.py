@@ -58,8 +58,10 @@ async def test_a_form_answers_one_receive_and_a_paused_job_does_not_continue(sit
     await run.suspend("turn-1", "approval", "nap")
     form = await form_of(client, run.id, "message") | {"name": "chat"}
     assert [(await client.submit("send_message", **form, value=n)).status_code for n in "12"] == [303, 409]
+    unawaited = await client.post(f"/api/jobs/{run.id}/messages", json={"name": "log", "value": None, "key": None})
+    assert unawaited.json()["effect"] == "kept"
     await jobs.store.pause(PauseScope.KIND, "chat", paused_by="ann")
-    for action, body in (("signals", {"name": "approval"}), ("wake", {})):
+    for action, body in (("signals", {"name": "approval", "value": None}), ("wake", {})):
         response = await client.post(f"/api/jobs/{run.id}/{action}", json=body)
         assert response.json()["message"].endswith("held by the pause of the task chat.")
 

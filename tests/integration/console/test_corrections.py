@@ -3,9 +3,12 @@
 import re
 from datetime import UTC, datetime, timedelta
 
+import psycopg
 import pytest
 
+import rota
 from rota.queue.conditions import Conditions
+from rota.queue.key_sharing import KeyInUse
 from rota.queue.pause import PauseScope
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import check_page, text_of
@@ -85,11 +88,16 @@ async def test_a_job_that_would_never_run_is_refused_and_a_past_start_is_pointed
     assert warning in command("add", "mail", "{}", "--run-after", past["run_after"])
 
 
-async def test_a_key_of_another_tenant_is_blamed_on_its_field(site):
+async def test_a_key_of_another_tenant_has_its_own_error_on_any_driver(site, migrated_dsn):
     client = await site.client("operator")
     for tenant in ("acme", "globex"):
         response = await client.post("/api/jobs", json={"kind": "mail", "tenant": tenant, "dedupe_key": "k"})
     assert (response.status_code, response.json()["field"]) == (400, "dedupe_key")
+    job = site.app.new("mail", {}, tenant="globex", dedupe=rota.open_key("k"))
+    async with await psycopg.AsyncConnection.connect(migrated_dsn) as own:
+        for conn in (None, own):
+            with pytest.raises(KeyInUse):
+                await site.app.enqueue(job, conn=conn)
 
 
 @pytest.mark.ci

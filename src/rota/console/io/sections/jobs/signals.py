@@ -28,9 +28,6 @@ section = Section("Jobs")
 
 
 class _Answer(JobRef, frozen=True, kw_only=True):
-    # An empty value must not count as the default.
-    selects: ClassVar[bool] = True
-
     name: StepName
     wait_s: Annotated[float, Meta(ge=0, le=WAIT_S_MAX)] = 0
     seen: Seen | None = None
@@ -41,6 +38,9 @@ class NewSignal(_Answer, frozen=True, kw_only=True):
 
     With `wait_s`, the response waits up to that long for the task to accept or reject the value.
     """
+
+    # An empty value must not count as the default.
+    selects: ClassVar[bool] = True
 
     value: Raw = msgspec.field(default_factory=lambda: Raw(b"true"))
 
