@@ -1,92 +1,253 @@
-"""Rules that hold for every page and operation, including those that are added later."""
+"""Who may use each operation and page, and what no response may contain. A new route needs a line in `samples.py`."""
 
 import html
+import itertools
+import json
 import re
+from dataclasses import dataclass, replace
+from urllib.parse import quote
 
+import asyncpg
 import pytest
 
-from tests.integration.console.history import OTHER, OWN, PRIVATE, fill, shop
-from tests.integration.console.routes import GET_PATHS, SIGNATURES, filled_in
-from tests.integration.console.sites import PREFIX
+from rota.console.io.main import _all_sections
+from tests.integration.console.history import OTHER, OWN, PRIVATE
+from tests.integration.console.samples import OPERATIONS, PAGES, Sample
+from tests.integration.console.sites import PREFIX, Client
+from tests.integration.console.snapshot import Snapshot
+from tests.integration.console.world import (
+    DEPLOYMENT,
+    SECRET,
+    Things,
+    add_jobs,
+    add_the_rest,
+    finish_bulk_actions,
+    quoting_app,
+)
+from tests.integration.contrib.django_project import run, shop, shop_template  # noqa: F401 - fixtures
 
-pytestmark = pytest.mark.ci
-
-LINKS_PER_SHAPE = 2
+ROLES = ("viewer", "operator", "admin")
+LINKS_PER_SHAPE = 1
 """How many links to follow among those that differ only in their values."""
+WRITTEN_BY_ANY_REQUEST = {"console_audit", "console_sessions"}
 
 
-@pytest.fixture
-def app(migrated_dsn):
-    return shop(migrated_dsn)
+@dataclass(frozen=True)
+class Route:
+    method: str
+    path: str
+    sample: Sample
+    is_form: bool = False
 
 
-def shape_of(link):
+DECLARED = [operation for section in _all_sections() for operation in section.operations]
+SAMPLED = [(one, one.signature) for one in DECLARED if one.signature.name in OPERATIONS]
+API = [Route(one.method, f"/api{one.path}", OPERATIONS[one.name]) for _, one in SAMPLED]
+FORMS = [
+    Route("POST", f"/actions/{one.name}", OPERATIONS[one.name], is_form=True)
+    for operation, one in SAMPLED
+    if operation.form_reply
+]
+PAGE_ROUTES = [Route("GET", path, sample) for path, sample in PAGES.items()]
+
+
+@dataclass(frozen=True)
+class Person:
+    role: str
+    tenant: str | None
+    payloads: bool
+    client: Client
+    token: int
+
+    def __str__(self):
+        return f"{self.role} of {self.tenant or 'the deployment'}{' with payloads' * self.payloads}"
+
+    @property
+    def lacks_one_right(self) -> bool:
+        return (self.role != "admin") + (self.tenant is not None) + (not self.payloads) == 1
+
+    def may(self, sample: Sample) -> bool:
+        has_role = ROLES.index(self.role) >= ROLES.index(sample.role)
+        return has_role and (self.payloads or not sample.payloads) and not (sample.deployment and self.tenant)
+
+
+class World:
+    """Sends requests, and collects in `faults` what must not happen."""
+
+    def __init__(self, site, owners: list[Things], people: list[Person], snapshot: Snapshot):
+        self.site, self.people, self.snapshot = site, people, snapshot
+        self.own, self.other, self.deployment = owners
+        self.faults = []
+
+    async def check(self, route: Route, *, everyone: bool) -> None:
+        """Sends a route's sample as each user. Without `everyone`, only as those at the edges of its rights."""
+        sample = route.sample
+        allowed = [person for person in self.people if person.may(sample)]
+        for person in self.people:
+            if person not in allowed and (everyone or person.lacks_one_right):
+                await self.send(route, person, self.own, expect={403})
+        members = [person for person in allowed if person.tenant]
+        if sample.params(self.other) != sample.params(self.own):
+            for person in members if everyone else members[-1:]:
+                await self._send_for_others(route, person)
+        if route.method != "GET":
+            # A bulk action is stored even if it selects nothing.
+            harmless = WRITTEN_BY_ANY_REQUEST | ({"bulk_actions", "all_bulk_actions"} if sample.selects else set())
+            if changed := await self._undo() - harmless:
+                self.faults.append(f"{route.method} {route.path} was refused, and changed {changed}")
+        if not everyone:
+            # The first has the fewest rights, and the last sees the most of a tenant.
+            allowed = [allowed[0], allowed[-1]]
+        for person in allowed:
+            await self.send(route, person, replace(self.own, token=person.token), expect={200})
+            if route.method != "GET":
+                await self._undo()
+
+    async def _send_for_others(self, route: Route, person: Person) -> None:
+        refused = {200, 403, 404} if route.sample.selects else {403, 404}
+        await self.send(route, person, self.other, expect=refused)
+        if route.method == "GET":
+            # A tenant's user sees the jobs without a tenant, but none of their texts.
+            await self.send(route, person, self.deployment, expect={200, 403, 404})
+        elif not route.sample.creates:
+            await self.send(route, person, self.deployment, expect=refused)
+
+    async def _undo(self) -> set[str]:
+        await finish_bulk_actions(self.site.app)
+        return await self.snapshot.restore()
+
+    async def send(self, route: Route, person: Person, things: Things, *, expect: set[int]) -> None:
+        params = {name: value for name, value in route.sample.params(things).items() if value is not None}
+        response = await _request(person.client, route, dict(params))
+        where = f"{route.method} {route.path} for {things.word}"
+        if response.status_code not in expect:
+            self.faults.append(f"{where} as {person}: {response.status_code} {_summary(response)}")
+        self.search(response, person, where, sent=json.dumps(params))
+
+    def search(self, response, person: Person, where: str, *, sent: str = "") -> None:
+        """Looks for what a user must not see. A response may repeat the words of its request."""
+        words = [SECRET]
+        if not person.payloads:
+            words.append(PRIVATE)
+        if person.tenant:
+            words += [OTHER, DEPLOYMENT, *self.other.jobs.values(), *self.other.ids.values()]
+        pattern = rf"(?:{'|'.join(words)})[\w.-]*(?<!\.)"
+        text = "".join(f"{one.text} {one.headers}" for one in (*response.history, response))
+        if found := set(re.findall(pattern, text)) - set(re.findall(pattern, sent)):
+            self.faults.append(f"{where} shows {sorted(found)} to {person}")
+        is_page = "html" in response.headers.get("content-type", "")
+        if is_page and any(markup in response.text for markup in ("<img src=x", 'onerror="', " style=")):
+            self.faults.append(f"{where} has unescaped markup")
+
+    async def crawl(self, person: Person) -> str:
+        """Gets every page, and every route of the tenant's jobs, and follows the links. Returns the texts."""
+        jobs = [*self.own.jobs.values(), self.deployment.failed, self.deployment.blocked]
+        paths = [route.path for route in (*API, *PAGE_ROUTES) if route.method == "GET"]
+        pending = [path for path in PAGES if "{" not in path]
+        pending += [path.format(id=job, number=1) for path in paths if "/jobs/{id}" in path for job in jobs]
+        pending += [f"/jobs/new?copy={job}" for job in jobs]
+        seen, shapes = [], {}
+        while pending:
+            url = pending.pop()
+            response = await person.client.get(url, follow_redirects=True)
+            assert response.status_code < 500, url
+            self.search(response, person, url)
+            seen.append(response.text)
+            for link in map(html.unescape, re.findall(r'<a [^>]*href="([^"#]+)', response.text)):
+                assert link.startswith(PREFIX), f"{url} links to {link}"
+                followed = shapes.setdefault(_shape_of(link), set())
+                if link not in followed and len(followed) < LINKS_PER_SHAPE:
+                    followed.add(link)
+                    pending.append(link.removeprefix(PREFIX))
+        return "".join(seen)
+
+
+async def _request(client: Client, route: Route, params: dict):
+    url = re.sub(r"{(\w+)}", lambda name: quote(str(params.pop(name[1]))), route.path)
+    if route.is_form:
+        fields = {name: json.dumps(value) if isinstance(value, dict) else value for name, value in params.items()}
+        return await client.post(url, data={"csrf": client.cookies["rota_csrf"], **fields}, follow_redirects=True)
+    if route.method in ("GET", "DELETE"):
+        return await client.request(route.method, url, params=params, follow_redirects=True)
+    return await client.request(route.method, url, json=params)
+
+
+def _summary(response) -> str:
+    return " ".join(re.sub(r"<[^>]*>", " ", response.text.rpartition("<main")[2]).split())[:200]
+
+
+def _shape_of(link):
     """Drops ids and values. The Overview links to every combination of its parameters, so only the first counts."""
     return re.sub(r"=[^&]*|[0-9a-f-]{16,}", "", re.sub(r"(/\?\w+).*", r"\1", link))
 
 
-async def crawl(client, things, links_per_shape=LINKS_PER_SHAPE):
-    """Gets every route with these values, and follows the pages' links. Returns the successful responses by URL."""
-    pending = [url for path in GET_PATHS for url in filled_in(path, things)]
-    found, shapes = {}, {}
-    while pending:
-        url = pending.pop()
-        response = await client.get(url, follow_redirects=True)
-        assert response.status_code < 500, url
-        if response.status_code != 200:
-            continue
-        found[url] = response
-        for link in map(html.unescape, re.findall(r'<a [^>]*href="([^"#]+)', response.text)):
-            assert link.startswith(PREFIX), f"{url} links to {link}"
-            followed = shapes.setdefault(shape_of(link), set())
-            if link not in followed and len(followed) < links_per_shape:
-                followed.add(link)
-                pending.append(link.removeprefix(PREFIX))
-    return found
+@pytest.fixture
+def app(migrated_dsn):
+    return quoting_app(migrated_dsn)
 
 
-def containing(responses, *texts):
-    return {url: text for url, response in responses.items() for text in texts if text in response.text}
+@pytest.fixture
+async def world(site, migrated_dsn):
+    owners, people = await add_jobs(site.app), []
+    for things in owners:
+        await add_the_rest(site, things)
+    for tenant, role, payloads in itertools.product((None, OWN), ROLES, (False, True)):
+        client = await site.client(role, tenant=tenant, payloads=payloads)
+        await client.get("/no-such-page")  # Sets the CSRF cookie.
+        token = (await client.post("/api/tokens", json={"name": "own"})).json()["token"]["id"]
+        people.append(Person(role, tenant, payloads, client, token))
+    connection = await asyncpg.connect(migrated_dsn)
+    try:
+        yield World(site, owners, people, await Snapshot.take(connection))
+    finally:
+        await connection.close()
 
 
-async def test_a_tenant_sees_and_changes_nothing_of_another(site):
-    owned = await fill(site)
-    own, other = owned[OWN], owned[OTHER]
-    admin = await site.client(tenant=OWN)
-    seen = await crawl(admin, own)
-    assert len(containing(seen, OWN)) > 50
-    assert containing(seen, OTHER, *other.ids, *other.fingerprints) == {}
-
-    requests = [("GET", path) for path in GET_PATHS] + [(one.method, f"/api{one.path}") for one in SIGNATURES]
-    answered = {
-        (method, url)
-        for method, path in set(requests)
-        for url in (filled_in(path, other) if "{" in path else ())
-        if (await admin.request(method, url)).status_code not in (400, 404)
-    }
-    assert answered == set()
-
-    # Filters and forms that name the other tenant may repeat that name, but show nothing of it.
-    named = {path: await admin.get(path, params={"tenant": OTHER}) for path in GET_PATHS if "{" not in path}
-    assert containing(named, f"{OTHER} ", f"{OTHER}-", f"/{OTHER}", *other.ids, *other.fingerprints) == {}
+def test_every_route_has_a_sample():
+    assert {one.signature.name for one in DECLARED} == set(OPERATIONS)
+    assert {page.path for section in _all_sections() for page in section.pages} == set(PAGES)
 
 
-async def test_payloads_need_their_right_and_text_is_escaped_everywhere(site):
-    owned = await fill(site)
-    entitled = await crawl(await site.client(), owned[OWN])
-    pages = {url: response for url, response in entitled.items() if "html" in response.headers["content-type"]}
-    assert len(containing(entitled, PRIVATE)) > 10 and containing(entitled, OTHER)
-    assert len(containing(pages, "&lt;img src=x")) > 10
-    assert containing(pages, "<img src=x", 'onerror="', " style=") == {}
-    assert containing(await crawl(await site.client(payloads=False), owned[OWN]), PRIVATE) == {}
+async def test_each_operation_checks_the_users_rights_and_tenant(world):
+    for route in API:
+        await world.check(route, everyone=False)
+    assert not world.faults, "\n".join(world.faults)
 
 
-async def test_every_route_needs_a_login_and_a_viewer_changes_only_their_own_account(site):
-    anonymous, viewer = await site.anonymous(), await site.client("viewer")
-    assert {(await anonymous.get(path)).status_code for path in GET_PATHS} == {303, 401}
-    allowed = set()
-    for one in SIGNATURES:
-        assert (await anonymous.request(one.method, f"/api{one.path}")).status_code == 401
-        if one.method != "GET" and (await viewer.request(one.method, f"/api{one.path}")).status_code != 403:
-            allowed.add(one.name)
-    assert allowed == {"change_own_password", "create_token", "revoke_token"}
+@pytest.mark.ci
+@pytest.mark.parametrize("routes", [API, FORMS, PAGE_ROUTES], ids=["api", "forms", "pages"])
+async def test_every_route_as_every_user(world, routes):
+    anonymous = await world.site.anonymous()
+    await anonymous.get("/login")
+    for route in routes:
+        response = await _request(anonymous, route, route.sample.params(world.own))
+        assert response.status_code == 401 or response.url.path.endswith("/login"), route
+    assert await world.snapshot.restore() <= WRITTEN_BY_ANY_REQUEST
+    for route in routes:
+        await world.check(route, everyone=True)
+    assert not world.faults, "\n".join(world.faults)
+
+
+@pytest.mark.ci
+async def test_no_link_leads_to_what_a_user_must_not_see(world):
+    admins = [one for one in world.people if one.role == "admin" and (one.payloads or one.tenant is None)]
+    seen = {(one.tenant, one.payloads): await world.crawl(one) for one in admins}
+    assert not world.faults, "\n".join(world.faults)
+    # The words must be there for those who may see them, or else the search proves nothing.
+    for word in (PRIVATE, OTHER, DEPLOYMENT, "(hidden)", "(hidden 1)", "&lt;img src=x"):
+        assert seen[None, True].count(word) > 10, word
+    assert seen[OWN, True].count(PRIVATE) > 10
+
+
+@pytest.mark.ci
+async def test_djangos_admin_neither_shows_nor_confirms_a_hidden_value(shop):  # noqa: F811
+    app = quoting_app(shop)
+    try:
+        await add_jobs(app)
+    finally:
+        await app.stop()
+    seen = json.loads(run(shop, "visit_hidden.py", f"{SECRET}-payload", ROTA_CONSOLE_HIDDEN_FIELDS="card"))
+    assert [url for url, page in seen["pages"].items() if SECRET in page] == []
+    for word in (PRIVATE, "(hidden)", "(hidden 1)"):
+        assert sum(word in page for page in seen["pages"].values()) > 10, word
+    assert seen["confirmed"] == [] and seen["sorted_by_error"] is False
