@@ -137,6 +137,8 @@ def test_schedules_cover_the_code_unless_a_stored_one_may_be_meant(rota: Rota) -
     in_code, stored = rota("schedules", "list").out.split("Stored in the database:")
     assert "paused" in in_code and "acme" in stored
     assert rota("schedules", "resume", "hourly", "--in-code").out == "hourly is resumed.\n"
+    rota("pause", "mail")
+    assert "but does not start during" in rota("schedules", "run", "hourly").out
     assert [one["paused"] for one in rota.json("schedules", "list", "--in-code")] == [False]
 
 
@@ -145,7 +147,9 @@ def test_an_enqueuer_lists_the_stored_schedules(rota: Rota, psql: Psql) -> None:
     psql(rota.dsn, f"CREATE ROLE {role} LOGIN; SELECT rota.set_schedule('digest', 'mail', every_s => 60)")
     try:
         rota("migrate", "grants", role, "--for", "enqueuer", "--apply")
-        listed = rota("schedules", "list", "--dsn", rota.dsn.replace("//rota@", f"//{role}@"))
+        dsn = rota.dsn.replace("//rota@", f"//{role}@")
+        listed = rota("schedules", "list", "--dsn", dsn)
+        assert rota("schedules", "run", "digest", "--dsn", dsn).status == 0
     finally:
         psql(rota.dsn, f"DROP OWNED BY {role}; DROP ROLE {role}")
     assert listed.status == 0 and "digest" in listed.out, listed

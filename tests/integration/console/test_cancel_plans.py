@@ -6,6 +6,7 @@ import re
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
+import asyncpg
 import pytest
 
 import rota
@@ -14,7 +15,7 @@ from rota.queue.monitor.io import search
 from rota.queue.periodic import Declared, PutPeriodic
 from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, eventually, text_of
-from tests.integration.programs import ROTA, run
+from tests.integration.programs import ROTA, run, running
 from tests.integration.queue.admin.seeding import DECLARE, add, one, query, state_of, states
 
 SPARED = "This spares the next run of the schedule"
@@ -186,3 +187,18 @@ async def test_ticked_rows_are_cancelled_after_their_plan(site):
     await expect(page.locator("#notices")).to_contain_text("2 jobs were cancelled, and 5 dependents with them.")
     assert page.url.endswith("/jobs?state=queued")
     assert await state_of(site.app, jobs.next_run) == "queued"
+
+
+@pytest.mark.ci
+async def test_the_command_waits_for_a_locked_job_that_it_was_told_to_cancel(site, tmp_path):
+    app = site.app
+    job_id = await one(app, kind="import")
+    conn = await asyncpg.connect(app.settings.dsn)
+    await conn.execute(f"BEGIN; SELECT FROM rota.open_jobs WHERE id = '{job_id}' FOR UPDATE")
+    with running(
+        [*ROTA, "jobs", "cancel", str(job_id)], folder=tmp_path, environ={"ROTA_DSN": app.settings.dsn}
+    ) as cli:
+        await asyncio.to_thread(cli.says, "Waiting for another transaction")
+        await conn.close()
+        assert await asyncio.to_thread(cli.status) == 0
+    assert await state_of(app, job_id) == "cancelled"

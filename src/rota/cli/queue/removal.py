@@ -17,6 +17,7 @@ from rota.model.ids import JobId
 from rota.queue.io.store import Store
 from rota.queue.job import JobRow, State
 from rota.queue.payloads.codec import check_text
+lazy from rota.cli.messages import warn
 lazy from rota.cli.queue.by_filter import FilterCommand, print_consequences
 lazy from rota.cli.queue.job_ids import find
 lazy from rota.cli.queue.running import run_on_store
@@ -25,6 +26,7 @@ lazy from rota.queue.admin.cancel_plan import CancelPlan
 lazy from rota.queue.admin.consequences import NO_EFFECTS, consequences, name_dependents, side_effect
 lazy from rota.queue.admin.io.actions import JobActions
 lazy from rota.queue.admin.io.cancels import read_cancel_plans
+lazy from rota.queue.history.retry_plan import listed
 lazy from rota.queue.io.statements import queue_statements
 
 Ids = Annotated[list[str] | None, Argument(help="Job ids, or their first digits (8 or more).", metavar="ID…")]
@@ -189,7 +191,7 @@ async def _cancel_each(
     if children:
         applied = await actions.cancel_families(list(found), actor=_operator(), reason=reason, force=force)
     else:
-        applied = await actions.apply(Action.CANCEL, found, actor=_operator(), reason=reason, force=force)
+        applied = await _cancel_when_unlocked(actions, list(found), reason=reason, force=force, as_json=as_json)
     results = {job_id: ActionResult(job_id, ActionOutcome.ENDED) for job_id in found}
     results |= {result.id: result for result in sorted(applied, key=lambda result: result.id)}
     descendants = [result for result in results.values() if result.id not in found]
@@ -202,6 +204,20 @@ async def _cancel_each(
             _print_descendants(descendants)
     if any(results[job_id].outcome not in CHANGES for job_id in found) and not descendants:
         raise Exit(1)
+
+
+async def _cancel_when_unlocked(
+    actions: JobActions, ids: list[JobId], *, reason: str, force: bool, as_json: bool
+) -> list[ActionResult]:
+    """Cancels jobs, and waits for those that another transaction has locked."""
+    results: dict[JobId, ActionResult] = {}
+    while ids:
+        applied = await actions.apply(Action.CANCEL, ids, actor=_operator(), reason=reason, force=force)
+        ids = [result.id for result in applied if result.outcome is ActionOutcome.LOCKED]
+        if ids and not results:
+            warn(f"Waiting for another transaction, which has locked {listed('job', ids)}.", as_json=as_json)
+        results |= {result.id: result for result in applied}
+    return list(results.values())
 
 
 async def _cancel_as_json(store: Store, result: ActionResult, found: Mapping[JobId, JobRow]) -> dict[str, object]:

@@ -4,6 +4,7 @@ The two have different JSON forms, so with --json a command covers only stored s
 """
 
 import asyncio
+from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
@@ -16,7 +17,7 @@ from rota.cli.options import Dsn, Json, Schema, duration_option, name_option, pr
 from rota.cli.parameters import Argument, Option
 from rota.cli.queue import code_schedules
 from rota.cli.queue.pause import with_app
-from rota.errors import EnqueueError, JobNotFound, PayloadError, SettingsError
+from rota.errors import DatabaseError, EnqueueError, JobNotFound, PayloadError, SettingsError
 from rota.formats.hints import ROTA
 from rota.io import terminal
 from rota.queue.monitor.io.statistics import monitor_statements
@@ -26,6 +27,8 @@ lazy from rota.cli.queue import audit, job_flags
 lazy from rota.cli.queue.add import app_for_jobs, job_from_argument
 lazy from rota.cli.queue.job_builder import JobBuilder
 lazy from rota.cli.queue.names import suggestion, warn_about_unknown_kinds
+lazy from rota.queue.io.pauses import pauses_holding
+lazy from rota.queue.pause import describe_pauses
 
 NAMESAKES_MAX: Final = 10_000
 """The most stored schedules that are read to see whether a tenant's has the name of one in the code."""
@@ -290,7 +293,10 @@ async def _change_stored(program: App, verb: str, name: str, tenant: str | None,
         terminal.print_json(details)
     elif verb == "run":
         state = "queued" if result.created else "queued or running, so no run was added"
-        terminal.write(f"{result.id} is {state}\n")
+        with suppress(DatabaseError):  # An enqueuer's role may not read the pauses.
+            if pauses := (await pauses_holding(await program._database(), [result.id])).get(result.id):
+                state += f", but does not start during {describe_pauses(pauses)}"
+        terminal.out.print(terminal.plain(f"{result.id} is {state}"), soft_wrap=True)
     else:
         terminal.out.print(terminal.plain(f"The schedule {label_of(tenant, name)} is {verb}d."))
     return True
