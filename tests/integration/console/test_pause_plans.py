@@ -117,11 +117,13 @@ async def test_a_limit_that_is_left_out_stays_and_a_stale_form_is_refused(app, s
     await app.enqueue("sms", key_limit=rota.KeyLimit("shop", concurrency=3, rate=rota.Rate(2, 60)))
     client = await site.client("operator")
     task = {"kind": "sms", "seen": await seen_on(client, "/limits", kind="sms")}
-    await client.submit("set_limits", **task, rate_count=1, rate_s="")
+    await client.submit("set_limits", **task, rate_count=1, rate_s="", keep="true")
     assert "4 at once, 1 per 60 s" in await command("limit", "sms ", "--fleet-limit", "4")
     for operation in ("set_limits", "reset_limits"):
         assert (await client.submit(operation, **task, fleet_limit=9)).status_code == 409
-    assert "4 at once, 3 per 60 s" in (await client.put("/api/limits", json={"kind": "sms", "rate_count": 3})).text
+    change = {"kind": "sms", "rate_count": 3}
+    assert "to 4 at once, 3 per 60 s" in (await client.put("/api/limits", json={**change, "keep": True})).text
+    assert "to 3 per 60 s" in (await client.put("/api/limits", json=change)).text
 
     key = {"key": "shop", "seen": await seen_on(client, "/keys/limit", key="shop")}
     await client.submit("set_key_limit", **key, rate_count=1, rate_s="")

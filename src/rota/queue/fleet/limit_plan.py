@@ -1,4 +1,4 @@
-"""Plans a change to the limits of a task or a key. Every value that the operator leaves out stays as it is."""
+"""Plans a change to the limits of a task or a key. A rate keeps the part that the operator leaves out."""
 
 from dataclasses import dataclass
 
@@ -45,5 +45,5 @@ class LimitChange:
 def plan_override(change: LimitChange, *, stored: Override, declared: Override) -> Override:
     """Returns a task's new override, given its `stored` one and the limits that its code has `declared`."""
     kept = Override() if change.replace else stored
-    rate = change.rate.applied_to(kept.rate or declared.rate)
+    rate = change.rate.applied_to(stored.rate or declared.rate)
     return Override(change.worker or kept.worker, change.fleet or kept.fleet, rate or kept.rate)

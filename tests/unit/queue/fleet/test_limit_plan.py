@@ -18,7 +18,7 @@ DECLARED = Override(fleet=9, rate=Rate(100, 3600))
         (LimitChange(rate=RateChange(1)), Override(), Override(rate=Rate(1, 3600))),
         (LimitChange(worker=1), Override(), Override(worker=1)),
         (LimitChange(fleet=1, replace=True), STORED, Override(fleet=1)),
-        (LimitChange(rate=RateChange(1), replace=True), STORED, Override(rate=Rate(1, 3600))),
+        (LimitChange(rate=RateChange(1), replace=True), STORED, Override(rate=Rate(1, 60))),
     ],
 )
 def test_only_the_given_values_change(change, stored, expected):

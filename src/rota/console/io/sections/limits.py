@@ -42,15 +42,15 @@ class NewLimits(SeenLimits, frozen=True):
     """New limits of a task.
 
     At most `worker_limit` jobs run at once on each worker and `fleet_limit` on all, and at most `rate_count` start in
-    any `rate_s` seconds. A value that is left out stays as it is, or with `replace` returns to the code's. The period
-    of a first rate is 1 by default.
+    any `rate_s` seconds. A limit that is left out has the code's value, unless `keep` is set. A rate without a
+    period keeps its current one, and that of a first rate is 1.
     """
 
     worker_limit: Annotated[int, Meta(ge=1, le=FLEET_LIMIT_MAX)] | None = None
     fleet_limit: Annotated[int, Meta(ge=1, le=FLEET_LIMIT_MAX)] | None = None
     rate_count: Annotated[int, Meta(ge=1, le=RATE_COUNT_MAX)] | None = None
     rate_s: Annotated[float, Meta(ge=1, le=RATE_S_MAX, extra={"duration": True})] | None = None
-    replace: bool | None = None
+    keep: bool = False
 
     def __post_init__(self) -> None:
         if not (self.worker_limit or self.fleet_limit or self.rate_count or self.rate_s):
@@ -60,7 +60,7 @@ class NewLimits(SeenLimits, frozen=True):
     def change(self) -> LimitChange:
         """The same values for the queue."""
         rate = RateChange(self.rate_count, self.rate_s)
-        return LimitChange(self.worker_limit, self.fleet_limit, rate, replace=bool(self.replace))
+        return LimitChange(self.worker_limit, self.fleet_limit, rate, replace=not self.keep)
 
 
 class LimitList(Struct, frozen=True):
@@ -96,7 +96,7 @@ async def list_limits(call: Call, params: Params) -> LimitList:
 async def set_limits(call: Call, params: NewLimits) -> LimitsSet:
     """Set the concurrency limits and the rate of a task, until they are reset.
 
-    Workers apply them within about a second, and running jobs continue. A limit that is left out stays.
+    Workers apply them within about a second, and running jobs continue.
     """
     try:
         changed = await change_limits(
