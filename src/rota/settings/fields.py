@@ -207,7 +207,9 @@ class Settings:
         "The tasks of each `role`, as `[roles]` in the file. An entry replaces the tasks that have that `role` in the "
         "code.",
     )
-    poll_s: _Duration = _setting(1.0, checks.seconds(0.05, 60), WORKERS, "How often an idle worker polls for jobs.")
+    poll_s: _Duration = _setting(
+        1.0, checks.seconds(0.05, 60), WORKERS, "How often an idle worker polls for jobs. It waits at most 45 seconds."
+    )
     stop_grace_s: _Duration = _setting(
         25.0, checks.seconds(0, 3600), WORKERS, "How long running jobs may continue during a graceful shutdown."
     )

@@ -14,12 +14,13 @@ from aiohttp import web
 
 from rota.errors import RunnerError
 from rota.io.net.tls import trusted
-from rota.runners.agent.address import GatewayAddress, parse_gateway
+from rota.runners.agent.address import parse_gateway
 from rota.runners.agent.events import BytesReceived, Connected, DialFailed, Dropped, Received
 from rota.runners.agent.io import connection as connection_module
 from rota.runners.agent.io.connection import ConnectionEvent, GatewayConnection
 from rota.runners.agent.io.pairing import pair
 from rota.runners.frames import READ_BYTES_MAX
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.messages import GatewayHeartbeat
 from tests.integration.certificates import make_authority
 from tests.integration.runners.stand_in_gateway import WAIT_S, StandIn, stand_in

@@ -13,13 +13,14 @@ from rota.io.clock import lease_clock
 from rota.io.logs.rotating import RotatingLog
 from rota.io.net.tls import trusted
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import GatewayAddress, parse_gateway
+from rota.runners.agent.address import parse_gateway
 from rota.runners.agent.io import auth
 from rota.runners.agent.io.driver import Runner
 from rota.runners.agent.io.pairing import pair
 from rota.runners.agent.io.sessions.disk import DiskQuota
 from rota.runners.agent.machine import Agent
 from rota.runners.gateway.io.main import Replica
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.messages import Capabilities
 from tests.integration.runners.gateways import ACME, Engine, gateway
 from tests.integration.runners.minimal_runner import minimal_runner

@@ -17,12 +17,12 @@ from aiohttp import web
 
 from rota.errors import RunnerError, SettingsError
 from rota.io.net.tls import proxy_to, trusted
-from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.events import BytesReceived, Connected, DialFailed
 from rota.runners.agent.io.connection import ConnectionEvent, GatewayConnection
 from rota.runners.agent.io.pairing import pair
 from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.failures import OpFailure
+from rota.runners.gateway_address import GatewayAddress
 from tests.integration.certificates import make_authority
 from tests.integration.runners.stand_in_gateway import stand_in
 from tests.postgres_servers import unavailable

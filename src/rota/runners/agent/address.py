@@ -6,62 +6,19 @@ replayed to another gateway. See docs/protocol/runners.md.
 """
 
 import re
-from dataclasses import dataclass
 from random import Random
 from typing import Final
 from urllib.parse import urlsplit
 
 from rota.errors import SettingsError
 from rota.formats.hosts import is_loopback_host
+from rota.runners.gateway_address import DEFAULT_PORTS, GatewayAddress
 
 REDIAL_FIRST_S: Final = 1.0
 REDIAL_CAP_S: Final = 30.0
 LEASE_SHARE: Final = 0.4
 """A reconnect waits at most this share of the remaining lease, so that several attempts fit before it expires."""
 _SCHEMES: Final = {"wss": True, "https": True, "ws": False, "http": False}
-_PORTS: Final = {True: 443, False: 80}
-
-
-@dataclass(frozen=True, slots=True)
-class GatewayAddress:
-    """A gateway's address.
-
-    Attributes:
-        host: The host name or IP address, in lower case and without brackets.
-        port: The port, from 1 to 65,535.
-        tls: Whether the connection uses TLS.
-        path: The prefix of the gateway's routes: empty, or such as `/prefix`.
-    """
-
-    host: str
-    port: int
-    tls: bool
-    path: str = ""
-
-    @property
-    def connect_url(self) -> str:
-        """The URL of the WebSocket endpoint."""
-        return f"{'wss' if self.tls else 'ws'}://{self._authority}{self.path}/v1/connect"
-
-    @property
-    def pair_url(self) -> str:
-        """The URL at which a device registers its first key."""
-        return f"{'https' if self.tls else 'http'}://{self._authority}{self.path}/v1/pair"
-
-    @property
-    def rotate_url(self) -> str:
-        """The URL at which a device registers a replacement key."""
-        return f"{'https' if self.tls else 'http'}://{self._authority}{self.path}/v1/rotate"
-
-    @property
-    def shown(self) -> str:
-        """The address for display, in a form that is also valid as a setting."""
-        return f"{'wss' if self.tls else 'ws'}://{self._authority}{self.path}"
-
-    @property
-    def _authority(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return host if self.port == _PORTS[self.tls] else f"{host}:{self.port}"
 
 
 def parse_gateway(text: str, *, plain_allowed: bool = False) -> GatewayAddress:
@@ -95,7 +52,7 @@ def parse_gateway(text: str, *, plain_allowed: bool = False) -> GatewayAddress:
     if not tls and not plain_allowed and not is_loopback_host(host):
         raise _invalid(text, "TLS is required unless the gateway is on this machine")
     path = parts.path.rstrip("/").removesuffix("/v1/connect")
-    return GatewayAddress(host, port or _PORTS[tls], tls, path)
+    return GatewayAddress(host, port or DEFAULT_PORTS[tls], tls, path)
 
 
 def redial_wait_s(

@@ -1,7 +1,7 @@
 """The URL at which runners reach a gateway."""
 
 from rota.formats.hosts import is_loopback_host
-from rota.runners.agent.address import GatewayAddress
+from rota.runners.gateway_address import GatewayAddress
 from rota.settings import Settings
 
 

@@ -5,7 +5,8 @@ from random import Random
 import pytest
 
 from rota.errors import SettingsError
-from rota.runners.agent.address import REDIAL_CAP_S, GatewayAddress, parse_gateway, redial_wait_s
+from rota.runners.agent.address import REDIAL_CAP_S, parse_gateway, redial_wait_s
+from rota.runners.gateway_address import GatewayAddress
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io.identity import Identity
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.handshake import sign_hello
 from rota.runners.messages import DeviceAuth, PoolAuth
 

@@ -21,9 +21,9 @@ from rota.io.logs.log import SILENT, get_logger
 from rota.io.net.roots import missing_roots_hint
 from rota.io.net.tls import proxy_to
 from rota.io.net.tunnel import ProxyError, tunnel
-from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.events import BytesReceived, Connected, DialFailed, Dropped, Received
 from rota.runners.frames import READ_BYTES_MAX, SUBPROTOCOL, from_gateway
+from rota.runners.gateway_address import GatewayAddress
 
 OPEN_TIMEOUT_S: Final = 20.0
 """The connect timeout, which allows for a proxy and TLS on a slow network."""

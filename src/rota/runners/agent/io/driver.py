@@ -16,7 +16,6 @@ from rota.io.clock import lease_clock
 from rota.io.driver import Driver
 from rota.io.logs.rotating import RotatingLog
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.events import (
     CapabilitiesChanged,
     Command,
@@ -41,6 +40,7 @@ from rota.runners.agent.io.sessions.executor import MakeMedia, SessionExecutor
 from rota.runners.agent.machine import Agent
 from rota.runners.codes import JobType
 from rota.runners.frames import Frame, encode
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.messages import Capabilities, Hello
 
 TIMER_MAX_S: Final = 1.0

@@ -19,7 +19,7 @@ from rota.io.logs.rotating import RotatingLog
 from rota.io.native import signals
 from rota.io.net.tls import trusted
 from rota.io.scratch import Scratch
-from rota.runners.agent.address import GatewayAddress, parse_gateway
+from rota.runners.agent.address import parse_gateway
 from rota.runners.agent.events import Notify
 from rota.runners.agent.io import auth
 from rota.runners.agent.io.capabilities import HostCapabilities, with_runtime
@@ -31,6 +31,7 @@ from rota.runners.agent.io.sessions.factory import SessionFactory
 from rota.runners.agent.io.sessions.transfers import Transfers, TransferSettings
 from rota.runners.agent.machine import Agent
 from rota.runners.agent.outbox import Phase
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.media.io.run import MEMORY_SHARE, ToolRunner
 from rota.settings import Settings, path_of
 

@@ -20,7 +20,6 @@ from msgspec import Meta
 from rota.errors import RunnerError, SettingsError
 from rota.io.net.errors import describe_connection_error
 from rota.io.net.tls import proxy_to
-from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io.auth import sign
 from rota.runners.agent.io.identity import (
     NEXT_NAME,
@@ -33,6 +32,7 @@ from rota.runners.agent.io.identity import (
     read_identity,
     write_identity,
 )
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.messages import DeviceAuth
 from rota.version import __version__
 

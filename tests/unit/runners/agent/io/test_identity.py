@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from rota.errors import SettingsError
-from rota.runners.agent.address import GatewayAddress
 from rota.runners.agent.io import auth
 from rota.runners.agent.io.identity import (
     FILE_NAME,
@@ -20,6 +19,7 @@ from rota.runners.agent.io.identity import (
     read_identity,
     write_identity,
 )
+from rota.runners.gateway_address import GatewayAddress
 from rota.runners.handshake import verify_device
 from rota.runners.messages import DeviceAuth
 
