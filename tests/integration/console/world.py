@@ -63,7 +63,8 @@ def quoting_app(dsn: str) -> rota.App:
         text = f"{card} {payload['note']}"
 
         async def issue():
-            return {HIDDEN_FIELD: f"{SECRET}-step", "text": text}
+            # A hidden field's name matches in any letter case.
+            return {HIDDEN_FIELD.title(): f"{SECRET}-step", "text": text}
 
         async def charge():
             raise ValueError(f"{word} cannot use {card!r} or {issued} {MARKUP}") from KeyError(text)
@@ -71,7 +72,7 @@ def quoting_app(dsn: str) -> rota.App:
         ctx.log.info(text, about=text, **{HIDDEN_FIELD: f"{SECRET}-log"})
         ctx.progress(0.5, text)
         await ctx.emit(text)
-        issued = (await ctx.step(f"{word}-issue", issue))[HIDDEN_FIELD]
+        issued = (await ctx.step(f"{word}-issue", issue))[HIDDEN_FIELD.title()]
         match payload.get("then"):
             case "fail":
                 await ctx.step(f"{word}-charge", charge)
