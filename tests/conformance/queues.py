@@ -301,7 +301,7 @@ async def empty(database: Database) -> None:
         "error_totals", "steps", "step_generations", "dependencies", "dependency_changes", "messages", "mailboxes",
         "streams", "stream_items", "lease_generations", "key_holds", "standby_enqueues", "crowded_jobs",
         "last_recipients", "rejected_values", "key_outcomes", "deleted_dependents", "cancelled_parents",
-        "recorded_calls",
+        "recorded_calls", "removed_fields",
     )  # fmt: skip
     async with database.acquire() as conn:
         await conn.execute(";".join(f"DELETE FROM rota.{table}" for table in tables))  # One round trip.

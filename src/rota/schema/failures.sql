@@ -226,12 +226,16 @@ CREATE FUNCTION :"schema".try_failed() RETURNS trigger
 DECLARE
     job record;
 BEGIN
-    FOR job IN SELECT j.kind, :short_tenant(j.tenant) AS tenant FROM :"schema".jobs AS j
+    FOR job IN SELECT j.kind, j.progress, :short_tenant(j.tenant) AS tenant FROM :"schema".jobs AS j
                WHERE j.id = NEW.job_id AND :unindexed(j.state) <> 'failed' LOOP
         PERFORM :"schema".count_failure(NEW.job_id, NEW.epoch, job.kind, job.tenant, NEW.fingerprint, NEW.error_class,
                                    NEW.error, NEW.ended_at, false);
         INSERT INTO :"schema".ended_changes (finished_at, jobs, charted, kind, state, tenant, retried)
         VALUES (NEW.ended_at, 0, true, job.kind, 'queued', job.tenant, 1);
+        IF job.progress IS NOT NULL THEN
+            -- The next try overwrites it.
+            PERFORM :"schema".add_removed_fields(NEW.job_id, :"schema".field_names(job.progress::text));
+        END IF;
     END LOOP;
     RETURN NULL;
 END

@@ -52,7 +52,8 @@ CREATE FUNCTION :"schema".grant_rules()
            (101, false, NULL,     'messages',        NULL,      '{rejected_values}'),
            (101, false, 'INSERT', 'tries',           'SELECT, INSERT', '{cancelled_parents}'),
            (101, false, 'INSERT', 'tries',           'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}'),
-           (101, false, 'INSERT', 'forever_keys',    'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}')
+           (101, false, 'INSERT', 'forever_keys',    'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}'),
+           (111, false, 'SELECT', 'steps',           NULL,      '{removed_fields}')
 $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.

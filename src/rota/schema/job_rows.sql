@@ -67,9 +67,15 @@ DECLARE
     gone      uuid[] := ARRAY(SELECT d.id FROM deleted AS d
                               WHERE (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = d.id) IS NULL);
 BEGIN
+    IF cardinality(gone) < (SELECT count(*) FROM deleted) THEN
+        -- A retry drops the result, and the next run overwrites the progress.
+        PERFORM :"schema".add_removed_fields(d.id, :"schema".field_names(concat(d.result, d.progress)))
+        FROM deleted AS d WHERE num_nonnulls(d.result, d.progress) > 0 AND d.id <> ALL (gone);
+    END IF;
     IF gone = '{}' THEN
         RETURN NULL;
     END IF;
+    DELETE FROM :"schema".removed_fields AS r WHERE r.job_id = ANY (gone);
     IF :"schema".delete_job_rows(gone, rows_max) = rows_max THEN
         INSERT INTO :"schema".deleted_jobs (job_id) SELECT unnest(gone) ON CONFLICT DO NOTHING;
     END IF;

@@ -120,6 +120,7 @@ CREATE INDEX open_jobs_lease ON :"schema".open_jobs (lease_until) WHERE state = 
 --   progress_step              The number of the step in or after which the progress was reported, so that a retry clears
 --                              both together. 0 is before the first step, and null is unknown.
 --   again_progress             The progress at the last rota.Again. No retry repeats that work, so clearing restores it.
+-- The trigger payload_replaced keeps the names of the fields whose values the job loses: see removed_fields.sql.
 
 -- ## Retries and lost leases
 --   released_as, released_epoch  Why that run ended with the job queued again: retrying, suspended or scheduled. Sweeps and

@@ -107,8 +107,7 @@ OPERATIONS = {
     "get_step_result": viewer(of("done", number=1), payloads=True),
     "enqueue_job": operator(lambda t: {"kind": "shared", "payload": t.payload, **tenant(t)}, creates=True),
     "retry_job": operator(of("failed")),
-    # A restart would delete the step whose hidden value the old error quotes, and no mask knows a deleted value.
-    "correct_job": operator(of("failed", payload=EDITED, keep_steps=True), payloads=True),
+    "correct_job": operator(of("failed", payload=EDITED, restart=True), payloads=True),
     "run_job_now": operator(of("scheduled")),
     "move_job": operator(of("scheduled", to_queue="default"), deployment=True),
     "cancel_job": operator(of("scheduled")),

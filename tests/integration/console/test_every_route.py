@@ -27,9 +27,8 @@ from tests.integration.console.world import (
 from tests.integration.contrib.django_project import run, shop, shop_template  # noqa: F401 - fixtures
 
 ROLES = ("viewer", "operator", "admin")
-LINKS_PER_SHAPE = 1
-"""How many links to follow among those that differ only in their values."""
 WRITTEN_BY_ANY_REQUEST = {"console_audit", "console_sessions"}
+BULK_TABLES = {"bulk_actions", "all_bulk_actions"}
 
 
 @dataclass(frozen=True)
@@ -88,18 +87,21 @@ class World:
                 await self.send(route, person, self.own, expect={403})
         members = [person for person in allowed if person.tenant]
         if sample.params(self.other) != sample.params(self.own):
-            for person in members if everyone else members[-1:]:
+            for person in _edges(members) if everyone else members[-1:]:
                 await self._send_for_others(route, person)
         if route.method != "GET":
             # A bulk action is stored even if it selects nothing.
-            harmless = WRITTEN_BY_ANY_REQUEST | ({"bulk_actions", "all_bulk_actions"} if sample.selects else set())
+            harmless = WRITTEN_BY_ANY_REQUEST | (BULK_TABLES if sample.selects else set())
             if changed := await self._undo() - harmless:
                 self.faults.append(f"{route.method} {route.path} was refused, and changed {changed}")
-        if not everyone:
-            # The first has the fewest rights, and the last sees the most of a tenant.
-            allowed = [allowed[0], allowed[-1]]
-        for person in allowed:
-            await self.send(route, person, replace(self.own, token=person.token), expect={200})
+        edges = _edges(allowed)
+        for person in allowed if everyone else edges:
+            things = replace(self.own, token=person.token)
+            if route.is_form and person is not edges[-1]:
+                # Every user gets the next page in the test of pages.
+                await self.send(route, person, things, expect={200, 303}, follow=False)
+            else:
+                await self.send(route, person, things, expect={200})
             if route.method != "GET":
                 await self._undo()
 
@@ -113,14 +115,15 @@ class World:
             await self.send(route, person, self.deployment, expect=refused)
 
     async def _undo(self) -> set[str]:
-        await finish_bulk_actions(self.site.app)
+        if await self.snapshot.is_written(*BULK_TABLES):
+            await finish_bulk_actions(self.site.app)
         return await self.snapshot.restore()
 
-    async def send(self, route: Route, person: Person, things: Things, *, expect: set[int]) -> None:
+    async def send(self, route: Route, person: Person, things: Things, *, expect: set[int], follow=True) -> None:
         params = {name: value for name, value in route.sample.params(things).items() if value is not None}
-        response = await _request(person.client, route, dict(params))
+        response = await _request(person.client, route, dict(params), follow=follow)
         where = f"{route.method} {route.path} for {things.word}"
-        if response.status_code not in expect:
+        if response.status_code not in expect or f"{PREFIX}/login" in response.headers.get("location", ""):
             self.faults.append(f"{where} as {person}: {response.status_code} {_summary(response)}")
         self.search(response, person, where, sent=json.dumps(params))
 
@@ -146,27 +149,31 @@ class World:
         pending = [path for path in PAGES if "{" not in path]
         pending += [path.format(id=job, number=1) for path in paths if "/jobs/{id}" in path for job in jobs]
         pending += [f"/jobs/new?copy={job}" for job in jobs]
-        seen, shapes = [], {}
+        seen, tried = {}, {part for url in pending for part in _parts_of(PREFIX + url)}
         while pending:
             url = pending.pop()
             response = await person.client.get(url, follow_redirects=True)
             assert response.status_code < 500, url
             self.search(response, person, url)
-            seen.append(response.text)
+            seen[url] = response.text
             for link in map(html.unescape, re.findall(r'<a [^>]*href="([^"#]+)', response.text)):
                 assert link.startswith(PREFIX), f"{url} links to {link}"
-                followed = shapes.setdefault(_shape_of(link), set())
-                if link not in followed and len(followed) < LINKS_PER_SHAPE:
-                    followed.add(link)
+                if untried := _parts_of(link) - tried:
+                    tried |= untried
                     pending.append(link.removeprefix(PREFIX))
-        return "".join(seen)
+        return "".join(seen.values())
 
 
-async def _request(client: Client, route: Route, params: dict):
+def _edges(people: list[Person]) -> list[Person]:
+    """The first has the fewest rights, and the last sees the most of a tenant."""
+    return people[:1] + people[1:][-1:]
+
+
+async def _request(client: Client, route: Route, params: dict, *, follow=True):
     url = re.sub(r"{(\w+)}", lambda name: quote(str(params.pop(name[1]))), route.path)
     if route.is_form:
         fields = {name: json.dumps(value) if isinstance(value, dict) else value for name, value in params.items()}
-        return await client.post(url, data={"csrf": client.cookies["rota_csrf"], **fields}, follow_redirects=True)
+        return await client.post(url, data={"csrf": client.cookies["rota_csrf"], **fields}, follow_redirects=follow)
     if route.method in ("GET", "DELETE"):
         return await client.request(route.method, url, params=params, follow_redirects=True)
     return await client.request(route.method, url, json=params)
@@ -176,9 +183,10 @@ def _summary(response) -> str:
     return " ".join(re.sub(r"<[^>]*>", " ", response.text.rpartition("<main")[2]).split())[:200]
 
 
-def _shape_of(link):
-    """Drops ids and values. The Overview links to every combination of its parameters, so only the first counts."""
-    return re.sub(r"=[^&]*|[0-9a-f-]{16,}", "", re.sub(r"(/\?\w+).*", r"\1", link))
+def _parts_of(link) -> set[tuple[str, str]]:
+    """Returns a link's path without ids, alone and with each parameter. Pages link to many combinations of these."""
+    path, _, query = link.partition("?")
+    return {(re.sub(r"[0-9a-f-]{16,}", "", path), name) for name in ("", *re.findall(r"([^&=]+)=[^&]*", query))}
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from rota.console.parameters import Params
 from rota.console.problems import Problem
 from rota.io.postgres.statements import Statements
 from rota.model.ids import JobId
-from rota.queue.admin.hidden_fields import JobMask, PayloadMask
+from rota.queue.admin.hidden_fields import JobMask, PayloadMask, alerted_job
 from rota.queue.monitor.fields import PLAIN
 from rota.queue.monitor.health import Check
 from rota.webhooks.io.client import SQL as WEBHOOK_SQL
@@ -87,14 +87,24 @@ def masked_with[T](mask: JobMask, value: T) -> T:
     return result
 
 
-def event_mask(call: Call, body: str) -> JobMask:
-    """Returns the mask for a webhook event's body, and for the responses to it."""
+async def masked_event(call: Call, body: str) -> str:
+    """Masks the body of a webhook event."""
+    text = _event_mask(call, body).json(body)
+    if job_id := alerted_job(body):
+        return (await call.masks.of_errors([job_id], whole=True))[job_id].errors(text)
+    return text
+
+
+def _event_mask(call: Call, body: str) -> JobMask:
     return JobMask(PayloadMask(call.hidden, PLAIN), body)
 
 
 async def _of_deliveries(call: Call, ids: Collection[UUID]) -> dict[UUID, JobMask]:
     rows = await Statements(call.database, WEBHOOK_SQL).fetch("delivery_bodies.sql", ids) if ids else []
+    alerted = [alerted_job(row["body"] or "") for row in rows]
+    jobs = await call.masks.of_errors([job_id for job_id in alerted if job_id])
     masks: dict[UUID, JobMask] = {}
-    for row in rows:
-        masks |= dict.fromkeys(row["ids"], event_mask(call, row["body"] or ""))
+    for row, job_id in zip(rows, alerted, strict=True):
+        mask = _event_mask(call, row["body"] or "")
+        masks |= dict.fromkeys(row["ids"], mask.quoting(jobs[job_id].values) if job_id else mask)
     return masks

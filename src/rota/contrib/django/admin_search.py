@@ -20,7 +20,7 @@ from rota.contrib.django import job_details
 from rota.contrib.django.admin_contents import masks_of
 from rota.contrib.django.backend.kinds import kinds_named
 from rota.contrib.django.job_lookups import known_signatures
-from rota.queue.admin.io.masked_errors import JOBS_MAX
+from rota.queue.admin.io.masks import JOBS_MAX
 from rota.queue.monitor.error_texts import error_matches
 from rota.queue.monitor.io import search
 from rota.queue.monitor.search import SearchFilter

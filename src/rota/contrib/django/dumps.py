@@ -26,6 +26,7 @@ RELATED: Final = {
     "dependencies": "r.job_id = {job}.id",
     "deleted_dependents": "r.awaited_id = {job}.id",
     "rejected_values": "r.job_id = {job}.id",
+    "removed_fields": "r.job_id = {job}.id",
     "cancelled_parents": "r.job_id = {job}.id",
     "recorded_calls": "r.job_id = {job}.id",
 }

@@ -59,7 +59,7 @@ _PRIVILEGES: Final = {
     Use.READER: {
         "SELECT ON": f"""jobs open_jobs ended_jobs tries job_logs forever_keys
             steps step_generations dependencies deleted_dependents messages rejected_values streams stream_items
-            machine_failures failing_machines
+            removed_fields machine_failures failing_machines
             servers declared_kinds passes schedules pauses queue_pauses starts limit_overrides key_holds
             runner_connections connected_runners session_callers
             runner_jobs runner_rejections runner_devices gateways disabled_organisations {_SUMMARIES}""",

@@ -4,14 +4,17 @@
 masks in a payload are numbered, so that a value follows its mask when a person edits the payload.
 """
 
+import copy
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
+from uuid import UUID
 
 from rota.errors import PayloadError
+from rota.model.ids import JobId
 from rota.queue.admin.json_text import Span, decoded, members, named, outermost, replaced, scalars
-from rota.queue.admin.quotes import CUT_TEXT_CHARS_MIN, Quotes
+from rota.queue.admin.quotes import CUT_TEXT_CHARS_MIN, MASK, NOT_EXAMINED, Quotes
 from rota.queue.payloads.codec import SEALED
 lazy from rota.queue.monitor.search import PayloadMatch
 lazy from rota.queue.payloads.signatures import Field, Signature
@@ -89,6 +92,21 @@ class PayloadMask:
         """Returns the hidden strings and numbers of a payload."""
         return _values(text, self._find(text))
 
+    def hides_any(self, names: Collection[str | None]) -> bool:
+        """Returns whether one of the names that the table `removed_fields` has for a job may be a hidden field."""
+        if None in names:
+            return True
+        known = {form for name in names if name for form in (name, decoded(f'"{name}"'))} - {SEALED}
+        if any(name in self.fields for name in known) or {"payload", "args"} <= known:
+            return True
+        if "args" not in known and known.isdisjoint(_REPRS):
+            return False
+        if self._signature is not None and self._signature.layout == "rota":
+            return False
+        positions = () if self._signature is None else self._signature.positions
+        shown = {f"args[{index}]" for index, name in enumerate(positions) if name not in self.fields}
+        return any(name in _REPRS or name.startswith("args[") for name in known - shown)
+
     def restore(self, text: str, original: str) -> str:
         """Replaces each mask in an edited payload with the value that it stands for in the payload `original`.
 
@@ -163,29 +181,57 @@ class JobMask:
     Args:
         task: The mask of its task.
         payload: Its whole payload, or None if that is too large to read.
-        others: Its other JSON values, such as the result and the metadata, or None if they are too large to read.
+        others: Its other JSON values, such as the result and the metadata, or None if they are not all known.
+
+    Attributes:
+        values: Its hidden values, or None if they are not all known, which hides every text.
+        failed_job: The job whose failure its payload reports, as that of an `on_failure` job does.
     """
 
     def __init__(self, task: PayloadMask, payload: str | None = "", others: Iterable[str] | None = ()) -> None:
         self._task = task
-        own = None if payload is None else task.values(payload)
-        self._in_payload = self._quotes = Quotes(own)
-        if others is None:
-            self._quotes = Quotes(None)
-        elif own is not None and (more := [value for text in others for value in task.fields.values(text)]):
-            self._quotes = Quotes([*own, *more])
+        self.failed_job = reported_job(payload or "")
+        self._may_report = payload is None or self.failed_job is not None
+        self.values = None if payload is None else task.values(payload)
+        self._in_payload = self._quotes = Quotes(self.values)
+        self._add(None if others is None else [value for text in others for value in task.fields.values(text)])
+
+    def quoting(self, values: list[str] | None) -> JobMask:
+        """Returns a mask that also knows the hidden values of the jobs whose errors this one may quote."""
+        mask = copy.copy(self)
+        mask._add(values)
+        return mask
+
+    def _add(self, values: list[str] | None) -> None:
+        if values is None or self.values is None:
+            self.values, self._quotes = None, Quotes(None)
+        elif values:
+            self.values = [*self.values, *values]
+            self._quotes = Quotes(self.values)
 
     def payload(self, text: str) -> str:
         """Masks the job's payload, or its beginning."""
-        return self._task.mask(text, self._in_payload)
+        return self.report(self._task.mask(text, self._in_payload))
+
+    def report(self, text: str) -> str:
+        """Masks the failed job's error in a payload that reports one."""
+        return self.errors(text) if self._may_report else text
+
+    def errors(self, text: str) -> str:
+        """Masks the fields named `error` in JSON text."""
+        return self._masked(text, (span for span in scalars(text) if span.name == "error"))
 
     def json(self, text: str) -> str:
         """Masks any other JSON text of the job, or its beginning."""
         text = self._task.fields.mask(text)
+        return self._masked(text, scalars(text, keys=True))
+
+    def _masked(self, text: str, spans: Iterable[Span]) -> str:
         if not self._quotes:
             return text
-        found = [(span, _without_quotes(text, span, self._quotes)) for span in scalars(text, keys=True)]
-        return replaced(text, [(span, json.dumps(new, ensure_ascii=False)) for span, new in found if new is not None])
+        found = [(span, _without_quotes(text, span, self._quotes)) for span in spans]
+        short = [(span, MASK if new == NOT_EXAMINED else new) for span, new in found if new is not None]
+        return replaced(text, [(span, json.dumps(new, ensure_ascii=False)) for span, new in short])
 
     def text(self, text: str) -> str:
         """Masks the quotes in a text, such as an error or a key."""
@@ -194,6 +240,27 @@ class JobMask:
     def response(self, text: str) -> str:
         """Masks a text that may be JSON with hidden fields of its own."""
         return self.text(self._task.fields.mask(text))
+
+
+def reported_job(text: str, start: int = 0) -> JobId | None:
+    """Returns the job whose error the JSON object at `start` has, like an `on_failure` job's payload or an alert."""
+    if '"fingerprint"' not in text:
+        return None
+    fields = {span.name: span for span in members(text, start)}
+    if not {"job_id", "error", "fingerprint"} <= fields.keys():
+        return None
+    try:
+        return JobId(UUID(decoded(text[fields["job_id"].start : fields["job_id"].end])))
+    except ValueError:
+        return None
+
+
+def alerted_job(body: str) -> JobId | None:
+    """Returns the job whose error a webhook event has, if it is one of Rota's alerts."""
+    fields = {span.name: span for span in members(body)} if '"rota.' in body else {}
+    if "type" not in fields or "data" not in fields or not body.startswith('"rota.', fields["type"].start):
+        return None
+    return reported_job(body, fields["data"].start)
 
 
 def _without_quotes(text: str, span: Span, quotes: Quotes) -> str | None:

@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import quote, quote_plus
 
 MASK: Final = "(hidden)"
-NOT_EXAMINED: Final = "(hidden: the job is too large to check this text for hidden values)"
+NOT_EXAMINED: Final = "(hidden: this text may quote a hidden value)"
 VALUE_CHARS_MIN: Final = 3
 """A shorter value, such as `1`, occurs in most texts by chance, and masking it there would reveal it."""
 WORD_CHARS_MAX: Final = 5

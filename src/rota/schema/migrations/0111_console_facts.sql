@@ -15,3 +15,10 @@ ALTER TABLE :"schema".all_bulk_actions
     ADD COLUMN later_dependents bigint NOT NULL DEFAULT 0,
     ADD COLUMN paused bigint NOT NULL DEFAULT 0,
     ADD COLUMN unchecked_below uuid;
+
+CREATE TABLE :"schema".removed_fields (
+    job_id uuid NOT NULL,
+    id     uuid NOT NULL DEFAULT gen_random_uuid(),
+    names  text[],
+    CONSTRAINT removed_fields_pkey PRIMARY KEY (job_id, id)
+);

@@ -113,3 +113,21 @@ def test_the_values_of_all_of_a_jobs_json_are_masked_in_its_texts_and_its_other_
 @pytest.mark.parametrize(("payload", "others"), [(None, []), ("{}", None)])
 def test_a_job_whose_values_are_not_known_shows_no_text(payload, others):
     assert "s3cret" not in JobMask(TASK, payload, others).text("s3cret")
+
+
+@pytest.mark.parametrize(
+    ("names", "is_hidden"),
+    [
+        (["amount", "args", "args[0]", "__sealed__"], False),
+        (["user", "CARD"], True),
+        ([r"\u00e9"], True),
+        (["args", "args[1]"], True),
+        (["args", "args[*]"], True),
+        (["kwargsrepr"], True),
+        (["payload", "args"], True),
+        ([None], True),
+    ],
+)
+def test_a_removed_field_counts_only_if_it_may_be_hidden(names, is_hidden):
+    task = PayloadMask(HIDDEN, Signature(Field(), "django", positions=("amount", "card")))
+    assert task.hides_any(names) is is_hidden

@@ -19,7 +19,7 @@ from rota.queue.admin.details import (
     Relative,
     StoredJson,
 )
-from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, PayloadMask
+from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, JobMask, PayloadMask
 from rota.queue.admin.io.masks import JobMasks
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.admin.io.steps import rejected_from_rows, related_from_rows, timeline_from_rows
@@ -227,7 +227,8 @@ class JobInspector:
         chars_read = TEXT_CHARS_MAX if self._masks.hidden.chosen else PREVIEW_CHARS_MAX
         rows = await self._sql.fetch("previews.sql", list(kinds), PREVIEW_STORED_BYTES_MAX, chars_read + 1)
         tasks = await self._masks.of_tasks(kinds.values())
-        return {row["id"]: _preview(row["preview"], tasks[kinds[row["id"]]]) for row in rows}
+        masks = await self._masks.of(kinds)
+        return {row["id"]: _preview(row["preview"], tasks[kinds[row["id"]]], masks[row["id"]]) for row in rows}
 
     async def _read(self, lowest: JobId, highest: JobId, *, contents: bool) -> list[JobDetails]:
         rows = await self._sql.fetch(
@@ -250,11 +251,11 @@ def _cut(text: str | None, mask: Callable[[str], str]) -> StoredJson | None:
     return None if text is None else StoredJson(mask(text[:TEXT_CHARS_MAX]), 0 < len(text) <= TEXT_CHARS_MAX)
 
 
-def _preview(text: str, task: PayloadMask) -> StoredJson:
+def _preview(text: str, task: PayloadMask, job: JobMask) -> StoredJson:
     if len(text) > TEXT_CHARS_MAX:
         return StoredJson("", complete=False)
     quotes = Quotes(task.values(text))
-    return StoredJson(task.mask(text[:PREVIEW_CHARS_MAX], quotes), 0 < len(text) <= PREVIEW_CHARS_MAX)
+    return StoredJson(job.report(task.mask(text[:PREVIEW_CHARS_MAX], quotes)), 0 < len(text) <= PREVIEW_CHARS_MAX)
 
 
 def _elided(text: str) -> str:

@@ -2,15 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import batched
-from typing import Final
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.hidden_fields import HiddenFields
-from rota.queue.admin.io.masks import JobMasks
-
-JOBS_MAX: Final = 50
-"""The most jobs whose payloads are in memory at once."""
+from rota.queue.admin.io.masks import JOBS_MAX, JobMasks
 
 
 async def masked_errors(
@@ -20,8 +16,8 @@ async def masked_errors(
 
     Without `whole`, that of a large job is `NOT_EXAMINED`.
     """
-    masked = {}
+    masked: dict[JobId, str] = {}
     for ids in batched(errors, JOBS_MAX, strict=False):
-        masks = await JobMasks.on(database, HiddenFields(hidden)).of(ids, whole=whole)
+        masks = await JobMasks.on(database, HiddenFields(hidden)).of_errors(ids, whole=whole)
         masked |= {job_id: masks[job_id].text(errors[job_id]) for job_id in ids}
     return masked

@@ -4,7 +4,7 @@ from uuid import UUID
 
 from rota.console.access import Role
 from rota.console.io.call import Call
-from rota.console.io.masking import event_mask
+from rota.console.io.masking import masked_event
 from rota.console.io.section import Section
 from rota.console.models.webhooks import (
     BulkReplay,
@@ -72,7 +72,7 @@ async def get_webhook_delivery(call: Call, params: WebhookRef) -> Delivery:
 async def get_webhook_body(call: Call, params: WebhookRef) -> WebhookBody:
     """Get the body that a webhook delivery sends."""
     body = await call.app.webhooks.body(params.id, viewer=call.user.viewer)
-    return WebhookBody(event_mask(call, body).json(body))
+    return WebhookBody(await masked_event(call, body))
 
 
 @section.operation("GET", "/webhooks/deliveries/{id}/tries", role=Role.VIEWER)

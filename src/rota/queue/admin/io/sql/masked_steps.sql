@@ -1,10 +1,13 @@
 -- Returns the steps' results, signals and messages of jobs that may have a hidden field.
 -- Parameters: $1 ids uuid[], $2 ILIKE patterns text[], of which a value must match one, $3 most bytes of one job's
 --   values integer, $4 most values of one job integer (null: no limit, for both).
--- Rows, one for each id: id, texts text[] or null, complete boolean (false if the job exceeds a limit).
+-- Rows, one for each id: id, texts text[] or null, complete boolean (false if the job exceeds a limit),
+--   removed text[] (the names in removed_fields, and a null if they are not all known).
 -- Locks: none.
--- Index: steps_pkey, messages_pkey and rejected_values_pkey.
-SELECT given.id, found.texts, found.complete
+-- Index: steps_pkey, messages_pkey, rejected_values_pkey and removed_fields_pkey.
+SELECT given.id, found.texts, found.complete,
+       ARRAY(SELECT DISTINCT unnest(coalesce(r.names, '{NULL}')) FROM :"schema".removed_fields AS r
+             WHERE r.job_id = given.id) AS removed
 FROM unnest($1::uuid[]) AS given(id) CROSS JOIN LATERAL (
     SELECT array_agg(v.text) FILTER (WHERE CASE WHEN v.fits THEN v.text ILIKE ANY ($2::text[]) END) AS texts,
            coalesce(bool_and(v.fits), true) AS complete
