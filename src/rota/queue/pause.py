@@ -105,6 +105,11 @@ def check(*, note: str | None, paused_by: str | None, for_s: float | None) -> No
         raise EnqueueError(f"Invalid for_s={for_s!r}: use more than 0 seconds and at most ten years.")
 
 
+def does_not_start(targets: Iterable[PauseTarget]) -> str:
+    """Returns the note for a job that these pauses hold."""
+    return f"It does not start during {describe_pauses(targets)}."
+
+
 def describe_pauses(targets: Iterable[PauseTarget]) -> str:
     """Names one or more pauses: `the pause of the queue video`, `the pauses of all jobs and the tenant acme`."""
     names = [target.words for target in sorted(set(targets))]

@@ -22,7 +22,7 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
-from rota.queue.admin.consequences import NO_EFFECTS, Consequence, SideEffects, consequences, side_effect
+from rota.queue.admin.consequences import NO_EFFECTS, Consequence, SideEffects, consequences, refusals, side_effect
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.search import SearchFilter
@@ -117,6 +117,7 @@ class FilterCommand:
             jobs = MatchingJobs(store.database, self.action, selected, actor=actor)
             ends_jobs = self.action in (Action.CANCEL, Action.DELETE)
             ending: list[JobId] = []
+            refused = []
             counts = Counter[State]()
             with progress_bar("Counting", total=None, hidden=self.as_json) as advance:
                 async for state, ids in jobs.by_state():
@@ -124,8 +125,10 @@ class FilterCommand:
                     advance(len(ids))
                     if ends_jobs and state not in ENDED:
                         ending += ids
+                    if self.action is Action.DELETE:
+                        refused += await jobs.refused(ids)
             if ends_jobs:
-                self._findings.consequences = consequences(await jobs.cancel_plans(ending))
+                self._findings.consequences = refusals(refused) + consequences(await jobs.cancel_plans(ending))
             named = self.job_filter.jobs.kinds or ()
             if not counts.total() or len(named) > 1:
                 await warn_about_unknown_kinds(store.database, named, as_json=self.as_json)

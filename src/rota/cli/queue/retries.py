@@ -17,14 +17,18 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import REFUSALS, ActionOutcome, ActionResult, Actor, outlasts_run_now
+from rota.queue.admin.consequences import side_effect
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.retries import preview, read_awaited, read_dependents
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_plan import APPLIED, NO_CHOICE, RetryPlan, StepChoice, listed, plan_of
+from rota.queue.io.pauses import name_pauses
+from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import Retried, RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
+from rota.queue.pause import PauseTarget, describe_pauses
 from rota.queue.payloads.codec import check_text
 from rota.settings import shortened
 lazy from rota.cli.queue.names import suggestion
@@ -89,6 +93,7 @@ async def retry_each(
         else:
             continue
         results[job_id] = Retried(job_id, plans[job_id].outcome, plans[job_id].holder)
+    plans = await name_pauses(queue_statements(database).fetch, plans)
     if with_dependents and not dry_run:
         plans |= await JobActions(database).retry_dependents(dependent_ids, actor=Actor(current_actor(), None))
 
@@ -175,7 +180,8 @@ class RetryMatching(FilterCommand):
     with_dependents: bool = False
     matching: set[JobId] = field(default_factory=set)
     noted: list[RetryPlan] = field(default_factory=list)
-    """The plans of the matching jobs that have notes for the user."""
+    """The plans of the matching jobs that have notes for the user, or whose key is held."""
+    pauses: set[PauseTarget] = field(default_factory=set)
     dependents: set[JobId] = field(default_factory=set)
     left: list[RetryPlan] = field(default_factory=list)
     """The dependents that could not be retried."""
@@ -183,7 +189,9 @@ class RetryMatching(FilterCommand):
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         self.matching.update(ids)
         plans = await preview(database, ids, self.choice, by_filter=True)
-        self.noted.extend(plan for plan in plans.values() if plan.notes)
+        self.noted.extend(plan for plan in plans.values() if plan.notes or plan.holder)
+        for plan in (await name_pauses(queue_statements(database).fetch, plans)).values():
+            self.pauses.update(plan.pauses)
         self.dependents.update(set(await read_dependents(database, ids)) - self.matching)
         self.dependents.difference_update(ids)
         return len(ids)
@@ -194,6 +202,8 @@ class RetryMatching(FilterCommand):
         if self.choice.clears and self.matching:
             start = _starting_point(self.choice)
             _print(f"Every job runs again from {start}, and repeats the effects of its finished steps.")
+        if self.pauses:
+            _print(f"Retried jobs do not start during {describe_pauses(self.pauses)}.")
         if self.dependents:
             verb = "are retried too if they can continue" if self.with_dependents else "need --dependents"
             _print(f"Dependents that {verb}: {listed('job', sorted(self.dependents))}")
@@ -224,6 +234,7 @@ class RetryMatching(FilterCommand):
         plan = {
             "plans": [_plan_as_json(one) for one in (*self.noted, *self.left)],
             "dependents": sorted(self.dependents),
+            "pauses": sorted(self.pauses),
         }
         return {name: msgspec.to_builtins(value) for name, value in plan.items() if value}
 
@@ -283,7 +294,8 @@ class RetryFailed(RetryMatching):
         return summary | {name: value for name, value in optional.items() if value}
 
     def _print_outcomes(self, outcomes: Counter[ActionOutcome]) -> None:
-        _print(f"{outcomes[ActionOutcome.RETRIED]:,} queued")
+        queued = outcomes[ActionOutcome.RETRIED]
+        _print(f"{queued:,} queued{side_effect(ActionOutcome.RETRIED, queued, self._findings.effects)}")
         for result in reversed(self.held):
             _print(f"{result.id} {_describe(result)}")
         for outcome in _SKIPS:

@@ -51,8 +51,8 @@ EFFECTS: Final = {
 class JobOutcome(Struct, frozen=True, omit_defaults=True):
     """What an action did to a job, or why it did not. For `key_held`, `holder` is the job that has the key.
 
-    `message` includes the `notes`. `dependents` are cancelled when the job ends. `is_paused` says that it was made due,
-    but a pause holds it.
+    `message` includes the `notes`. `dependents` are cancelled when the job ends. `is_paused` says that it was retried
+    or made due, but a pause holds it.
     """
 
     id: UUID

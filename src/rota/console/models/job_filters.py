@@ -50,7 +50,13 @@ Moment = Annotated[
 ]
 PayloadCondition = Annotated[str, Meta(max_length=1000, description="A condition such as `order.id=42`.")]
 ErrorText = Annotated[
-    str, Meta(min_length=1, max_length=1000, description="A text that the last error contains, in any letter case.")
+    str,
+    Meta(
+        min_length=1,
+        max_length=1000,
+        description="A text that the last error contains, in any letter case.",
+        extra={"verbatim": True, "not_blank": True},
+    ),
 ]
 ErrorMessage = Annotated[
     str,

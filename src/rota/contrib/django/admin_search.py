@@ -73,7 +73,7 @@ class ErrorFilter(admin.ListFilter):
     def __init__(self, request: HttpRequest, params: dict[str, list[str]], model: Any, model_admin: Any) -> None:
         super().__init__(request, params, model, model_admin)
         self.used_parameters = {name: params.pop(name)[-1] for name in self.expected_parameters() if name in params}
-        self.text = self.used_parameters.get("error", "").strip()
+        self.text = self.used_parameters.get("error", "")
         self.below = self.used_parameters.get("error_below")
         self.further: UUID | None = None
         self._admin = model_admin

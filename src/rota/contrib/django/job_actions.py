@@ -31,7 +31,8 @@ from rota.queue.admin.io.statements import admin_sql
 from rota.queue.admin.next_runs import ticked
 from rota.queue.client.io import adapters
 from rota.queue.history.retry_order import awaited_first
-from rota.queue.history.retry_plan import listed
+from rota.queue.history.retry_plan import RetryPlan, listed
+from rota.queue.io.pauses import name_pauses
 from rota.queue.io.retries import read_plans, retry_jobs
 from rota.queue.io.statements import queue_sql
 from rota.queue.monitor.search import SearchFilter
@@ -70,11 +71,10 @@ class Retry:
 
     def apply(self) -> list[ActionResult]:
         """Retries the jobs."""
-        results = list(self._refused)
+        plans: dict[JobId, RetryPlan] = {}
         for job_id in self._ids:
-            plans = without_loop(retry_jobs(_run, [job_id], by_filter=self.by_filter))
-            results += map(result_of, plans.values())
-        return results
+            plans |= without_loop(retry_jobs(_run, [job_id], by_filter=self.by_filter))
+        return [*self._refused, *map(result_of, without_loop(name_pauses(_run, plans)).values())]
 
     def notes(self, results: Sequence[ActionResult]) -> list[str]:
         """Returns what the user must know afterwards, besides the number of changed jobs."""

@@ -143,7 +143,7 @@ class ActionResult(Struct, frozen=True, gc=False):
         holder: For `key_held`, the other job, if the actor may see it.
         notes: Sentences on what else the user must know, such as those of a retry's plan.
         dependents: The jobs that are cancelled when this one ends.
-        is_paused: Whether it was made due, but a pause holds it.
+        is_paused: Whether it was retried or made due, but a pause holds it.
         compensates: Whether it was asked to stop, and first runs the steps that undo its work.
     """
 
@@ -172,7 +172,7 @@ _RETRY_OUTCOMES: Final = {
 
 def result_of(plan: RetryPlan) -> ActionResult:
     """Returns the result of a retry, given the plan that was applied."""
-    return ActionResult(plan.id, _RETRY_OUTCOMES[plan.outcome], notes=tuple(plan.notes))
+    return ActionResult(plan.id, _RETRY_OUTCOMES[plan.outcome], notes=tuple(plan.notes), is_paused=bool(plan.pauses))
 
 
 class Subject(Struct, frozen=True, gc=False):

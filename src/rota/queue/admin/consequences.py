@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from rota.model.ids import JobId
-from rota.queue.admin.actions import CHANGES, ActionOutcome, ActionResult
+from rota.queue.admin.actions import CHANGES, REFUSALS, ActionOutcome, ActionResult
 from rota.queue.admin.cancel_plan import CancelPlan, Dependent
 from rota.queue.history.retry_plan import NAMES_SHOWN, listed
 from rota.queue.job import State
-from rota.queue.pause import PauseTarget, describe_pauses
+from rota.queue.pause import PauseTarget, does_not_start
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +81,17 @@ def consequences(plans: Sequence[CancelPlan]) -> list[Consequence]:
     return found
 
 
+def refusals(plans: Sequence[CancelPlan]) -> list[Consequence]:
+    """Groups the jobs that these plans refuse by the reason, for a preview that does not list each job."""
+    found = []
+    for outcome, reason in REFUSALS.items():
+        if jobs := tuple(AffectedJob(plan.id, plan.kind, plan.state) for plan in plans if plan.outcome is outcome):
+            found.append(
+                Consequence(f"{_counted(len(jobs), 'job', 'jobs')} will be skipped. {reason.rstrip('.')}", jobs)
+            )
+    return found
+
+
 def result_of_cancel(plan: CancelPlan) -> ActionResult:
     """Returns the result of a cancellation or a deletion, given the plan that was applied."""
     notes = {
@@ -99,7 +110,7 @@ def result_of_cancel(plan: CancelPlan) -> ActionResult:
 
 def result_of_run_now(job_id: JobId, pauses: Sequence[PauseTarget]) -> ActionResult:
     """Returns the result for a job that was made due, given the pauses that hold it."""
-    notes = (f"It does not start during {describe_pauses(pauses)}.",) if pauses else ()
+    notes = (does_not_start(pauses),) if pauses else ()
     return ActionResult(job_id, ActionOutcome.MADE_DUE, notes=notes, is_paused=bool(pauses))
 
 
@@ -110,7 +121,7 @@ class SideEffects:
     Attributes:
         dependents: The number of jobs that were cancelled with them.
         later_dependents: The number of jobs that are cancelled when those that were asked to stop have done so.
-        paused: The number of jobs that were made due, but that a pause holds.
+        paused: The number of jobs that were retried or made due, but that a pause holds.
     """
 
     dependents: int = 0
@@ -157,7 +168,7 @@ def side_effect(outcome: ActionOutcome, count: int, effects: SideEffects) -> str
             return (
                 f", and {_counted(effects.later_dependents, 'dependent', 'dependents')} will be cancelled with {them}"
             )
-        case ActionOutcome.MADE_DUE if effects.paused:
+        case ActionOutcome.RETRIED | ActionOutcome.MADE_DUE if effects.paused:
             held = them if effects.paused == count else f"{effects.paused:,} of them"
             return f", but a pause holds {held}"
     return ""

@@ -23,6 +23,7 @@ from rota.queue.history.retry_order import awaited_first
 from rota.queue.history.retry_races import WITH_EFFECT, Races
 from rota.queue.history.retry_steps import StepChanges, called_after, cleared, continued, removed
 from rota.queue.job import ENDED, Retried, RetryOutcome, State
+from rota.queue.pause import PauseTarget, does_not_start
 from rota.queue.steps import CANCELLED, FAILED, NEVER, WAITING, Step, StepState, StepType
 
 NAMES_SHOWN: Final = 3
@@ -71,6 +72,7 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
         undo_jobs: Its `on_failure` job, and the jobs that its last run has enqueued after a failure.
         has_progress: Whether it has reported progress since its last `rota.Again`, if any.
         may_have_run_again: Whether its progress may be from before a `rota.Again`. Rows from before 0.7.0 do not say.
+        key: The uniqueness key that a retry takes again, with its scope.
         holder: The job that has taken its uniqueness key.
         newer: The newest later job with its replace key. The same payload counts only if this job has finished steps,
             whose results may be outdated.
@@ -99,6 +101,8 @@ class RetryFacts(Struct, frozen=True, kw_only=True):
     ended_with_dependency: bool = False
     expires_at: datetime | None = None
     expires_s: float | None = None
+    key: str | None = None
+    order_key: str | None = None
     holder: JobId | None = None
     newer: JobId | None = None
     after: list[JobId] = []
@@ -138,6 +142,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
         newer: A newer job whose work it may overwrite.
         is_outdated: Whether it needs a choice because of that job. Only a retry by its ID runs it.
         late_winners: The losers of a race that would win it at once. The job then needs `keep_signals`.
+        pauses: The pauses that hold it when it is queued. `with_pauses` adds them.
         notes: Sentences on these and on whatever else makes it differ from a fresh job.
     """
 
@@ -153,6 +158,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
     newer: JobId | None
     is_outdated: bool = False
     late_winners: list[str] = []
+    pauses: Sequence[PauseTarget] = ()
     notes: list[str]
     changes: RetryChanges
 
@@ -167,6 +173,8 @@ def plan_retries(
 ) -> dict[JobId, RetryPlan]:
     """Plans the retry of several jobs together, each behind those that it waits for.
 
+    Of several jobs with one uniqueness key, the first that is queued takes it.
+
     Args:
         jobs: Their facts.
         choice: What becomes of their steps.
@@ -176,11 +184,13 @@ def plan_retries(
     by_id = {job.id: job for job in jobs}
     edges = [(job.id, other) for job in jobs for other in chain(job.after, *job.joins.values())]
     plans, retried = {}, set[JobId]()
+    takers: dict[str | None, RetryFacts] = {}
     for job_id in awaited_first(list(by_id), edges):
+        job = _behind(takers.get(by_id[job_id].key), by_id[job_id])
         is_dependent = job_id in dependents
         own_choice = NO_CHOICE if is_dependent else choice
         plans[job_id] = _plan(
-            by_id[job_id],
+            job,
             own_choice,
             retried=retried,
             is_dependent=is_dependent,
@@ -188,7 +198,20 @@ def plan_retries(
         )
         if plans[job_id].outcome is RetryOutcome.QUEUED:
             retried.add(job_id)
+            takers.setdefault(job.key, job)
     return plans
+
+
+def _behind(taker: RetryFacts | None, job: RetryFacts) -> RetryFacts:
+    """Returns a job's facts after `taker` has taken its key. Jobs of one order key do not hold each other."""
+    if taker is None or job.key is None or (job.order_key is not None and job.order_key == taker.order_key):
+        return job
+    return structs.replace(job, holder=job.holder or taker.id)
+
+
+def with_pauses(plan: RetryPlan, pauses: Sequence[PauseTarget]) -> RetryPlan:
+    """Returns the plan of a job that these pauses hold."""
+    return structs.replace(plan, pauses=pauses, notes=[*plan.notes, does_not_start(pauses)])
 
 
 def plan_of(job_id: JobId, plans: Mapping[JobId, RetryPlan]) -> RetryPlan:

@@ -70,13 +70,14 @@ async def retry_jobs(
     It needs no transaction. It waits for locked rows, so a caller with several queued jobs locks them first.
     """
     plans: dict[JobId, RetryPlan] = {}
-    pending = list(ids)
+    pending = sorted(ids, reverse=True)  # Of several jobs with one key, the newest takes it.
     for _ in range(ATTEMPTS_MAX):
         planned = await read_plans(fetch, pending, choice, dependents=dependents, by_filter=by_filter, now=now)
         changes = [plan.changes for plan in planned.values() if plan.outcome in APPLIED]
         rows = await fetch("retry.sql", msgspec.json.encode(changes).decode(), now) if changes else []
         applied = {row["id"] for row in rows}
-        pending = [one.id for one in changes if one.id not in applied]
+        missed = {one.id for one in changes} - applied
+        pending = [plan.id for plan in planned.values() if plan.id in missed or plan.holder in missed]
         plans |= {job_id: plan for job_id, plan in planned.items() if job_id not in pending}
         if not pending:
             break

@@ -209,7 +209,7 @@ def _cancel_advice(job: Waiter, awaited: JobId) -> Advice:
     command = f"{ROTA} jobs cancel {named}"
     if job.is_compensating:
         command += " --force"
-        remedies = [Remedy("force_cancel", id=one) for one in ids]
+        remedies = [Remedy("force_cancel", ids=[one]) for one in ids]
     else:
         remedies = [Remedy("cancel", ids=ids)]
     return Advice(f"{words}: {command}", *remedies, note=f"{words}: {named}")

@@ -101,7 +101,7 @@ def test_running_a_job_now_cuts_short_only_a_backoff(types, expected):
     ("planned", "outcome"), [("queued", "retried"), ("held", "key_held"), ("blocked", "cancelled_again")]
 )
 def test_the_result_of_a_retry_has_the_outcome_and_notes_of_its_plan(planned, outcome):
-    plan = SimpleNamespace(id=A, outcome=planned, notes=["a note"])
+    plan = SimpleNamespace(id=A, outcome=planned, notes=["a note"], pauses=())
     assert result_of(plan) == ActionResult(A, ActionOutcome(outcome), notes=("a note",))
 
 

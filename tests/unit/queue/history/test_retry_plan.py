@@ -428,3 +428,19 @@ def test_each_other_difference_from_a_fresh_job_has_a_note(job, choice, note):
 )
 def test_a_note_names_three_items_and_counts_the_others(items, text):
     assert listed("step", items) == text
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "outcome"),
+    [
+        ({"key": "open k"}, {"key": "open k"}, "held"),
+        ({"key": "open k", "order_key": "a"}, {"key": "open k", "order_key": "b"}, "held"),
+        ({"key": "open k", "order_key": "a"}, {"key": "open k", "order_key": "a"}, "queued"),
+        ({"key": "open k"}, {"key": "queued k"}, "queued"),
+        ({"key": "open k", "state": State.DONE}, {"key": "open k"}, "queued"),
+        ({}, {}, "queued"),
+    ],
+)
+def test_the_first_job_that_is_queued_takes_a_shared_key(first, second, outcome):
+    planned = plan_retries([facts(id=OTHER, **first), facts(**second)], StepChoice())[JOB]
+    assert (planned.outcome, planned.holder) == (outcome, OTHER if outcome == "held" else None)

@@ -4,7 +4,7 @@ The jobs are locked first and judged afterwards, so an action never changes a jo
 """
 
 import contextlib
-from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -34,12 +34,12 @@ from rota.queue.admin.io.cancels import cancel_jobs, read_cancel_plans
 from rota.queue.admin.io.statements import admin_statements
 from rota.queue.history.retry_plan import NO_CHOICE, RetryPlan, StepChoice
 from rota.queue.io.enqueue import close_batches
-from rota.queue.io.pauses import pauses_holding
+from rota.queue.io.pauses import name_pauses, pauses_holding
 from rota.queue.io.retries import read_plans, retry_jobs
-from rota.queue.io.rows import STATES
+from rota.queue.io.rows import STATES, job_from_row
 from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
-from rota.queue.job import RetryOutcome, State
+from rota.queue.job import JobRow, RetryOutcome, State
 from rota.queue.monitor.io.waits import WaitQueries
 lazy from rota.queue.monitor.waits import Waiting
 
@@ -112,9 +112,16 @@ class JobActions:
             for job_id, state in states.items()
         ]
 
-    async def retry(self, job_id: JobId, choice: StepChoice, *, actor: Actor) -> ActionResult:
-        """Retries one job. A choice that clears steps also applies to a queued job, such as one that is suspended."""
+    async def retry(
+        self, job_id: JobId, choice: StepChoice, *, actor: Actor, check: Callable[[JobRow], None] | None = None
+    ) -> ActionResult:
+        """Retries one job. A choice that clears steps also applies to a queued job, such as one that is suspended.
+
+        `check` gets the locked job, and may raise.
+        """
         async with self.transaction() as transaction:
+            if check is not None and (refused := await self._check(job_id, check, actor, transaction.conn)):
+                return ActionResult(job_id, refused)
             (result,) = await self.apply_in(transaction, Action.RETRY, [job_id], actor=actor, choice=choice)
             if result.outcome is not ActionOutcome.QUEUED or not choice.clears:
                 return result
@@ -123,7 +130,8 @@ class JobActions:
 
     async def retry_dependents(self, ids: Sequence[JobId], *, actor: Actor) -> dict[JobId, RetryPlan]:
         """Retries those jobs from `read_dependents` that can continue. Returns the plans with the actual outcomes."""
-        plans = await read_plans(self._queue_sql.fetch, ids, dependents=ids)
+        fetch = self._queue_sql.fetch
+        plans = await name_pauses(fetch, await read_plans(fetch, ids, dependents=ids))
         for result in await self.retry_ready(plans.values(), actor=actor):
             if result.outcome in REFUSALS:
                 reason = REFUSALS[result.outcome]
@@ -203,6 +211,19 @@ class JobActions:
         results |= {result.id: result for result in applied}
         return list(results.values())
 
+    async def _check(
+        self, job_id: JobId, check: Callable[[JobRow], None], actor: Actor, conn: Connection
+    ) -> ActionOutcome | None:
+        """Locks a job and passes it to `check`. Returns the reason if it cannot be locked."""
+        locked = await self._lock([job_id], actor.tenant, conn)
+        if not locked:
+            return ActionOutcome.NOT_FOUND
+        if refused := _not_locked(locked[0]):
+            return refused
+        (row,) = await self._queue_sql.fetch("show.sql", job_id, job_id, 1, conn=conn)
+        check(job_from_row(row))
+        return None
+
     async def _lock(self, ids: Sequence[JobId], tenant: str | None, conn: Connection) -> list[Any]:
         """Returns the rows of lock_jobs.sql, after several attempts for those that another transaction holds."""
         settled: list[Any] = []
@@ -229,13 +250,9 @@ class JobActions:
         dependents: Sequence[JobId] = (),
         by_filter: bool = False,
     ) -> dict[JobId, RetryPlan]:
-        return await retry_jobs(
-            partial(self._queue_sql.fetch, conn=transaction.conn),
-            ids,
-            choice,
-            dependents=dependents,
-            by_filter=by_filter,
-        )
+        fetch = partial(self._queue_sql.fetch, conn=transaction.conn)
+        plans = await retry_jobs(fetch, ids, choice, dependents=dependents, by_filter=by_filter)
+        return await name_pauses(fetch, plans)
 
     async def _with_holders(
         self, transaction: ActionTransaction, results: Sequence[ActionResult], actor: Actor
@@ -287,6 +304,12 @@ class JobActions:
         return [result_of_cancel(plan) for plan in cancelled.plans]
 
 
+def _not_locked(row: Any) -> ActionOutcome | None:
+    if not row["owned"]:
+        return ActionOutcome.NOT_OWNED
+    return ActionOutcome.LOCKED if row["state"] is None else None
+
+
 def _refusal(
     action: Action,
     row: Any,
@@ -296,10 +319,8 @@ def _refusal(
     *,
     waits: Sequence[Waiting],
 ) -> ActionOutcome | None:
-    if not row["owned"]:
-        return ActionOutcome.NOT_OWNED
-    if row["state"] is None:
-        return ActionOutcome.LOCKED
+    if refused := _not_locked(row):
+        return refused
     state = STATES[row["state"]]
     if state not in states or (as_of is not None and row["finished_at"] is not None and row["finished_at"] > as_of):
         return ActionOutcome.STATE_CHANGED

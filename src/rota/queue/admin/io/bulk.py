@@ -12,7 +12,7 @@ import msgspec
 from rota.io.postgres.database import Database
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.bulk import BulkAction, BulkPreview, BulkState, selection
-from rota.queue.admin.consequences import Consequence, SideEffects, consequences
+from rota.queue.admin.consequences import Consequence, SideEffects, consequences, refusals
 from rota.queue.admin.io.actions import CHUNK_MAX
 from rota.queue.admin.io.masked_errors import masked_errors
 from rota.queue.admin.io.matching import MatchingJobs
@@ -34,6 +34,7 @@ PLANNED_MAX: Final = 2000
 """The most jobs, and the most dependents, that the preview of a cancellation or a deletion examines."""
 KEEP_S: Final = 30 * 86_400.0
 """How long an ended bulk action is kept."""
+_ONLY_NEWEST: Final = "This preview has checked only the newest jobs."
 
 
 class BulkActions:
@@ -72,19 +73,25 @@ class BulkActions:
     async def consequences(
         self, action: Action, wanted: SearchFilter, *, actor: Actor, as_of: datetime
     ) -> list[Consequence]:
-        """Returns the consequences of a cancellation or a deletion, as far as the newest open jobs show them."""
+        """Returns the consequences and the refusals of a cancellation or a deletion, as the newest jobs show them."""
         selected = selection(action, wanted, actor=actor, as_of=as_of)
-        if selected is None or action not in (Action.CANCEL, Action.DELETE) or set(selected.states) <= set(ENDED):
+        if selected is None or action not in (Action.CANCEL, Action.DELETE):
             return []
-        still_open = replace(selected, states=tuple(state for state in selected.states if state not in ENDED))
-        found = await JobSearch(self._database, Viewer(actor.tenant), mask=masked_errors).ids(
-            still_open, limit=PLANNED_MAX
-        )
+        search = JobSearch(self._database, Viewer(actor.tenant), mask=masked_errors)
         jobs = MatchingJobs(self._database, action, selected, actor=actor)
-        known = consequences(await jobs.cancel_plans(found.ids, dependents_max=PLANNED_MAX))
-        if found.next is not None:
-            known.append(Consequence("This preview has checked only the newest jobs. Others may have dependents too"))
-        return known
+        known, refused = [], []
+        if still_open := tuple(state for state in selected.states if state not in ENDED):
+            found = await search.ids(replace(selected, states=still_open), limit=PLANNED_MAX)
+            known += consequences(await jobs.cancel_plans(found.ids, dependents_max=PLANNED_MAX))
+            refused += await jobs.refused(found.ids)
+            if found.next is not None:
+                known.append(Consequence(f"{_ONLY_NEWEST} Others may have dependents too"))
+        if ended := tuple(state for state in selected.states if state in ENDED):
+            found = await search.ids(replace(selected, states=ended), limit=CHUNK_MAX)
+            refused += await jobs.refused(found.ids)
+            if found.next is not None:
+                known.append(Consequence(f"{_ONLY_NEWEST} The action may skip others"))
+        return [*refusals(refused), *known]
 
     async def retry_plans(
         self, wanted: SearchFilter, *, actor: Actor, as_of: datetime

@@ -7,7 +7,7 @@ from itertools import batched
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.admin.actions import Action, ActionOutcome, ActionResult, Actor
+from rota.queue.admin.actions import REFUSALS, Action, ActionOutcome, ActionResult, Actor
 from rota.queue.admin.cancel_plan import CancelPlan
 from rota.queue.admin.io.actions import CHUNK_MAX, ActionTransaction, JobActions
 from rota.queue.admin.io.cancels import read_cancel_plans
@@ -79,6 +79,12 @@ class MatchingJobs:
             notable.update(plan.id for plan in plans if plan.has_consequences)
         reached = {one.id for plan in await read(notable) for one in (*plan.dependents, *plan.released)}
         return [plan for plan in await read(sorted(notable | (reached & selected.keys()))) if plan.has_consequences]
+
+    async def refused(self, ids: Sequence[JobId]) -> list[CancelPlan]:
+        """Returns the plans of those matching jobs that a cancellation or a deletion refuses."""
+        fetch = queue_statements(self._database).fetch
+        plans = await read_cancel_plans(fetch, self._action, ids, actor=self._actor, dependents_max=0)
+        return [plan for plan in plans if plan.outcome in REFUSALS]
 
     async def by_state(self) -> AsyncIterator[tuple[State, list[JobId]]]:
         """Yields all jobs, for an exact count. Each item is a state and further jobs in it."""

@@ -1,6 +1,7 @@
 """Retrying, expediting, moving, cancelling and deleting jobs by their IDs."""
 
 from collections import Counter
+from functools import partial
 from typing import Annotated, Final
 from uuid import UUID
 
@@ -9,7 +10,7 @@ from msgspec import Meta, structs
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of, find_own_job
+from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of
 from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination, job_outcome, not_retried, summary
 from rota.console.models.job_versions import check_version
 from rota.console.parameters import Name, Params
@@ -30,11 +31,12 @@ section = Section("Jobs")
 
 
 class JobSelection(Params, frozen=True, kw_only=True):
-    """An action and the jobs to apply it to. A move needs `to_queue`."""
+    """An action and the jobs to apply it to. A move needs `to_queue`. With `force`, a cancel skips compensation."""
 
     action: Action
     ids: Annotated[tuple[UUID, ...], Meta(min_length=1, max_length=IDS_MAX)]
     to_queue: Name | None = None
+    force: bool = False
 
 
 class MoveParams(JobRef, frozen=True, kw_only=True):
@@ -85,10 +87,9 @@ async def retry_job(call: Call, params: RetryParams) -> JobOutcome:
 
     `dependents` also retries its cancelled dependents and failed parents, if they can continue.
     """
-    if params.seen is not None:
-        check_version(params.seen, await find_own_job(call, params.id))
+    check = None if params.seen is None else partial(check_version, params.seen)
     actions, actor = JobActions(call.database), actor_of(call)
-    result = await actions.retry(JobId(params.id), params.choice, actor=actor)
+    result = await actions.retry(JobId(params.id), params.choice, actor=actor, check=check)
     if result.outcome is ActionOutcome.NO_SUCH_STEP:
         raise invalid("from_step", f"the job has no step {params.from_step!r}")
     outcome = reported(call, result)
@@ -135,7 +136,7 @@ async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
     """Apply an action to several jobs, and report the outcome for each."""
     to_queue = destination(params.action, params.to_queue, call.user)
     results = await JobActions(call.database).apply(
-        params.action, map(JobId, params.ids), actor=actor_of(call), to_queue=to_queue
+        params.action, map(JobId, params.ids), actor=actor_of(call), to_queue=to_queue, force=params.force
     )
     call.audit["outcomes"] = dict(Counter(result.outcome.value for result in results))
     if dependents_cancelled := sum(len(result.dependents) for result in results):
@@ -148,7 +149,8 @@ async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
 @section.form(retry_job)
 def _retried(params: RetryParams, result: JobOutcome) -> Redirect:
     # The form may be on the page that asks about the signals.
-    return Redirect(f"/jobs/{params.id}" if params.choice.clears else None, result.message)
+    path = f"/jobs/{params.id}" if params.choice.clears else None
+    return Redirect(path, result.message, tone="warning" if result.is_paused else "success")
 
 
 @section.form(run_job_now)

@@ -33,12 +33,13 @@ class PlanParams(Params, frozen=True, kw_only=True):
     """An action and the jobs to plan it for.
 
     `ticked` spares the next runs of schedules among several jobs, as the list of jobs does. `next` is the page that a
-    form returns to.
+    form returns to. With `force`, a cancellation skips the compensation.
     """
 
     action: Literal["cancel", "delete"]
     ids: Annotated[tuple[UUID, ...], Meta(min_length=1, max_length=IDS_MAX)]
     ticked: bool = False
+    force: bool = False
     next: Annotated[str, Meta(pattern="^/")] = "/jobs"
 
 
@@ -51,6 +52,7 @@ async def preview_job_action(call: Call, params: PlanParams) -> JobActionPlan:
         Action(params.action),
         ids,
         actor=actor_of(call),
+        force=params.force,
         selected_by=ticked(ids) if params.ticked else None,
         dependents_max=PLANNED_MAX,
     )
@@ -60,7 +62,7 @@ async def preview_job_action(call: Call, params: PlanParams) -> JobActionPlan:
 @section.form(preview_job_action)
 def _confirmation(params: PlanParams, plan: JobActionPlan) -> Page:
     values = {"action": params.action, "plan": plan, "back": params.next, "effect": EFFECTS[Action(params.action)]}
-    return Page("jobs/cancel_confirm.html", values)
+    return Page("jobs/cancel_confirm.html", values | {"force": params.force})
 
 
 async def consequences_for_page(call: Call, job: JobRow) -> dict[str, str]:

@@ -14,6 +14,9 @@ SELECT CAST(json_strip_nulls(json_build_object(
     'may_have_run_again', e.progress_step IS NULL AND e.progress IS NOT NULL AND e.again_progress IS NULL
         AND e.lease_epoch > (SELECT count(*) FROM :"schema".tries AS t WHERE t.job_id = e.id),
     'failed_step', run.failed_step, 'undo_jobs', run.undo_jobs,
+    'key', CASE WHEN e.finished_at IS NOT NULL AND e.dedupe_scope IN ('open', 'queued') AND e.dedupe_key <> 'pass:' || e.kind
+                THEN e.dedupe_scope || ' ' || e.dedupe_key END,
+    'order_key', e.order_key,
     'holder', (SELECT holder.id FROM (:unique_key_holder) AS holder WHERE e.finished_at IS NOT NULL),
     'newer', (
         SELECT newer.id FROM (
