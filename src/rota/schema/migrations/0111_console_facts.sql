@@ -1,5 +1,5 @@
 -- Stores what the console reports: refused logins, a gateway's URL and the side effects of a bulk action.
--- routines: 88fedb36ce
+-- routines: 9049dbb972
 
 ALTER TABLE :"schema".auth_failures ADD COLUMN refusals bigint NOT NULL DEFAULT 0;
 ALTER TABLE :"schema".console_audit ADD COLUMN is_copy boolean NOT NULL DEFAULT false;

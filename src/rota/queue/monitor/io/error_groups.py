@@ -80,7 +80,7 @@ class ErrorGroups:
         rows = await self._sql.fetch(
             "error_group_samples.sql", fingerprints, tenants, GROUP_JOBS_MAX, self._viewer.tenant
         )
-        samples = {}
+        samples: dict[str, str] = {}
         # One job can be the newest of several groups, each time with another error.
         while rows:
             turn = {row["id"]: row for row in rows}
