@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Meta
 
 from rota.console.problems import Problem
+from rota.console.views import Page
 
 FIELD: Final = "seen"
 """The parameter's name. For an error in this field, the console's script offers to load the current values."""
@@ -18,6 +19,21 @@ FIELD: Final = "seen"
 Seen = Annotated[
     str, Meta(max_length=64, description="Set by the console's forms, to detect a change by somebody else.")
 ]
+
+SeenJobs = Annotated[
+    str, Meta(description="From the preview. A cancel or a delete that would end further jobs is refused.")
+]
+
+
+class AskAgain(Problem):
+    """Refuses an outdated confirmation. The API returns the error, and a form shows `page`, the current confirmation.
+
+    If the page's value `back` is None, it becomes the path to which the form would have returned.
+    """
+
+    def __init__(self, message: str, page: Page) -> None:
+        super().__init__(409, message, field=FIELD)
+        self.page = page
 
 
 def fingerprint(facts: object) -> str:

@@ -15,7 +15,8 @@ from rota.console.io.masking import masked_details, run_masked
 from rota.console.io.section import Operation
 from rota.console.parameters import Params, from_json, from_text, split_fields
 from rota.console.problems import Problem
-from rota.console.views import READ_ONLY, Page, Redirect
+from rota.console.stale_forms import AskAgain
+from rota.console.views import READ_ONLY, Page, Redirect, local_path
 from rota.errors import DatabaseError
 from rota.io.logs.log import get_logger
 from rota.io.logs.redaction import redacted
@@ -47,7 +48,13 @@ async def run_for_form(operation: Operation, call: Call) -> Page | Redirect:
     """Runs an operation with the fields of a form, and returns what the browser shows next."""
     assert operation.form_reply is not None, "only operations with a form have this route"
     fields = await call.form()
-    reply = operation.form_reply(*await _run(operation, call, lambda: from_text(operation.signature.params, fields)))
+    try:
+        params, result = await _run(operation, call, lambda: from_text(operation.signature.params, fields))
+    except AskAgain as refusal:
+        page = refusal.page
+        back = page.values["back"] or local_path(dict(fields).get("next"))
+        return replace(page, values={**page.values, "back": back, "refusal": str(refusal)})
+    reply = operation.form_reply(params, result)
     if isinstance(reply, Redirect) and reply.to is None:
         return replace(reply, to=dict(fields).get("next"))
     return reply

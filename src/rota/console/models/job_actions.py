@@ -15,6 +15,7 @@ from rota.errors import EnqueueError
 from rota.model.ids import JobId
 from rota.queue.admin.actions import CHANGES, REFUSALS, Action, ActionOutcome, ActionResult
 from rota.queue.admin.bulk import BulkAction, BulkState
+from rota.queue.admin.cancel_confirmation import seen_jobs
 from rota.queue.admin.cancel_plan import CancelPlan
 from rota.queue.admin.consequences import (
     NO_EFFECTS,
@@ -83,10 +84,14 @@ class PlannedJob(Struct, frozen=True):
 
 
 class JobActionPlan(Struct, frozen=True):
-    """What a cancellation or a deletion would do to each job, and what else would follow from it."""
+    """What a cancellation or a deletion would do to each job, and what else would follow from it.
+
+    An action that is given `seen` is refused with status 409 if it would cancel further jobs.
+    """
 
     jobs: list[PlannedJob]
     consequences: list[Consequence]
+    seen: str
 
 
 class BulkActionPreview(Struct, frozen=True, omit_defaults=True):
@@ -207,7 +212,8 @@ def summary(outcomes: Sequence[JobOutcome]) -> str:
 def action_plan(ids: Sequence[JobId], plans: Sequence[CancelPlan]) -> JobActionPlan:
     """Converts the plans for these jobs. A job without a plan does not exist."""
     by_id = {plan.id: plan for plan in plans}
-    return JobActionPlan([_planned_job(job_id, by_id.get(job_id)) for job_id in ids], consequences(plans))
+    jobs = [_planned_job(job_id, by_id.get(job_id)) for job_id in ids]
+    return JobActionPlan(jobs, consequences(plans), seen_jobs(plans))
 
 
 def _planned_job(job_id: JobId, plan: CancelPlan | None) -> PlannedJob:

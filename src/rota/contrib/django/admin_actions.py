@@ -21,6 +21,7 @@ from rota.contrib.django import job_actions
 from rota.contrib.django.job_actions import Cancellation, Retry
 from rota.contrib.django.models import Job
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, Action, ActionOutcome, ActionResult, Actor
+from rota.queue.admin.cancel_confirmation import NotConfirmed
 from rota.queue.admin.consequences import SideEffects, describe_results, name_dependents, side_effect
 
 
@@ -84,6 +85,9 @@ class ActionsAdmin(admin.ModelAdmin):
         planned = action(queryset, actor=Actor(str(request.user), None), by_filter=by_filter)
         if shown_at is None and (warnings := planned.warnings()):
             return self._confirmation(request, planned, warnings, back=back)
+        if isinstance(planned, Cancellation) and not planned.is_confirmed(request.POST.get("seen")):
+            self.message_user(request, str(NotConfirmed()), messages.WARNING)
+            return self._confirmation(request, planned, planned.warnings(), back=back)
         results = planned.apply()
         self._record(request, results)
         changes = [*describe_results(results), *name_dependents(results)]
@@ -98,6 +102,8 @@ class ActionsAdmin(admin.ModelAdmin):
         fields = [(ACTION_CHECKBOX_NAME, value) for value in request.POST.getlist(ACTION_CHECKBOX_NAME)]
         fields += [("action", planned.action), ("select_across", int(planned.by_filter))]
         fields.append(("shown_at", job_actions.clock().isoformat()))
+        if isinstance(planned, Cancellation) and not planned.by_filter:
+            fields.append(("seen", planned.seen()))
         count = len(planned.states)
         context = {
             **self.admin_site.each_context(request),

@@ -24,6 +24,7 @@ from rota.queue.admin.actions import (
     refusal,
     result_of,
 )
+from rota.queue.admin.cancel_confirmation import is_confirmed, seen_jobs
 from rota.queue.admin.cancel_plan import CancelPlan
 from rota.queue.admin.consequences import consequences, jobs_were, result_of_cancel
 from rota.queue.admin.io.cancels import cancel_jobs, read_cancel_plans
@@ -103,6 +104,14 @@ class Cancellation:
     def warnings(self) -> list[str]:
         """Returns what the user must know before the cancellation."""
         return [*map(str, consequences(self._plans))]
+
+    def seen(self) -> str:
+        """Returns the value with which a confirmation says what it has shown."""
+        return seen_jobs(self._plans)
+
+    def is_confirmed(self, seen: str | None) -> bool:
+        """Whether it ends only jobs that a confirmation has shown."""
+        return is_confirmed(seen, self._plans)
 
     def apply(self) -> list[ActionResult]:
         """Cancels the jobs."""

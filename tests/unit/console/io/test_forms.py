@@ -27,8 +27,6 @@ CREATE = [
 COMMAND = [
     "abort_bulk_action",
     "act_on_jobs",
-    "cancel_job",
-    "delete_job",
     "delete_schedule",
     "disable_runners",
     "disable_webhook_target",

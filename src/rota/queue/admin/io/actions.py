@@ -28,6 +28,7 @@ from rota.queue.admin.actions import (
     refusal,
     result_of,
 )
+from rota.queue.admin.cancel_confirmation import NotConfirmed, is_confirmed
 from rota.queue.admin.cancel_plan import CancelPlan, as_applied, outcome_of_cancel
 from rota.queue.admin.consequences import result_of_cancel, result_of_run_now
 from rota.queue.admin.io.cancels import cancel_jobs, read_cancel_plans
@@ -82,6 +83,7 @@ class JobActions:
         to_queue: str | None = None,
         reason: str | None = None,
         force: bool = False,
+        seen: str | None = None,
     ) -> list[ActionResult]:
         """Applies an action in one transaction, and returns a result for each distinct id, in the order given.
 
@@ -89,7 +91,7 @@ class JobActions:
         """
         async with self.transaction() as transaction:
             return await self.apply_in(
-                transaction, action, ids, actor=actor, to_queue=to_queue, reason=reason, force=force
+                transaction, action, ids, actor=actor, to_queue=to_queue, reason=reason, force=force, seen=seen
             )
 
     async def plan_families(self, ids: Sequence[JobId], *, actor: Actor, force: bool = False) -> list[CancelPlan]:
@@ -174,12 +176,14 @@ class JobActions:
         choice: StepChoice = NO_CHOICE,
         are_dependents: bool = False,
         by_filter: bool = False,
+        seen: str | None = None,
     ) -> list[ActionResult]:
         """Like `apply`, within a transaction. It skips jobs that are not in `states`, or that ended after `as_of`.
 
         `reason` is stored with a cancelled job. By default it names the actor. `force` skips its compensation.
         `to_queue` is the destination of a move, and `choice` applies to a retry. `are_dependents` says that the jobs
         are retried only because they have ended with another job, and `by_filter` that a filter has selected them.
+        A cancellation or a deletion raises `NotConfirmed` if it would end other jobs than the user has `seen`.
         """
         results = {job_id: ActionResult(job_id, ActionOutcome.NOT_FOUND) for job_id in ids}
         accepted = []
@@ -207,7 +211,9 @@ class JobActions:
                 applied = [ActionResult(job_id, ActionOutcome.MOVED) for job_id in moved]
             case Action.CANCEL | Action.DELETE:
                 reason = reason or f"Cancelled by {actor.name}"
-                applied = await self._cancel(transaction, action, accepted, actor=actor, reason=reason, force=force)
+                applied = await self._cancel(
+                    transaction, action, accepted, actor=actor, reason=reason, force=force, seen=seen
+                )
         results |= {result.id: result for result in applied}
         return list(results.values())
 
@@ -293,9 +299,12 @@ class JobActions:
         actor: Actor,
         reason: str,
         force: bool,
+        seen: str | None,
     ) -> list[ActionResult]:
         fetch = partial(self._queue_sql.fetch, conn=transaction.conn)
         plans = await read_cancel_plans(fetch, action, ids, actor=actor, force=force)
+        if not is_confirmed(seen, plans):
+            raise NotConfirmed
         # A job leaves the queue only by ending, which frees its key and keeps the error groups right.
         cancelled = await cancel_jobs(fetch, plans, reason=reason, at_commit=self._database.is_callers, force=force)
         transaction.batches |= cancelled.batches

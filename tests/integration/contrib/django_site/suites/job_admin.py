@@ -157,6 +157,18 @@ class Cancel(AdminTest):
         self.assertContains(self.confirm(page), "1 job was cancelled, and 1 dependent with it.")
         self.assertEqual(history().keys(), {str(job), str(dependent)})
 
+    def test_a_new_dependent_needs_a_new_confirmation(self):
+        job = execute("SELECT id FROM rota.enqueue('build', '{}')")
+        add_dependent = "SELECT id FROM rota.enqueue_after(ARRAY[%s::uuid], 'deploy')"
+        execute(add_dependent, job)
+        page = self.act("cancel", job)
+        later = execute(add_dependent, job)
+        page = self.confirm(page)
+        self.assertContains(page, "nothing was changed")
+        self.assertContains(page, str(later))
+        self.assertEqual(state_of(job), "queued")
+        self.assertContains(self.confirm(page), "1 job was cancelled, and 2 dependents with it.")
+
     def test_a_filter_spares_the_next_run_of_a_schedule_and_later_jobs(self):
         job, run = [execute("SELECT id FROM rota.enqueue(%s, '{}')", kind) for kind in ("build", "report")]
         execute("UPDATE rota.open_jobs SET dedupe_key = 'pass:report', dedupe_scope = 'open' WHERE kind = 'report'")

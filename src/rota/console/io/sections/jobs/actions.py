@@ -1,8 +1,9 @@
 """Retrying, expediting, moving, cancelling and deleting jobs by their IDs."""
 
 from collections import Counter
+from collections.abc import Sequence
 from functools import partial
-from typing import Annotated, Final
+from typing import Annotated
 from uuid import UUID
 
 from msgspec import Meta, structs
@@ -10,22 +11,21 @@ from msgspec import Meta, structs
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
+from rota.console.io.sections.jobs.cancel_plan import IDS_MAX, confirm_again
 from rota.console.io.sections.jobs.lookup import NO_SUCH_JOB, JobRef, StepName, actor_of
 from rota.console.models.job_actions import JobOutcome, JobOutcomes, destination, job_outcome, not_retried, summary
 from rota.console.models.job_versions import check_version
 from rota.console.parameters import Name, Params
 from rota.console.problems import Problem, invalid
-from rota.console.stale_forms import Seen
+from rota.console.stale_forms import AskAgain, Seen, SeenJobs
 from rota.console.views import Redirect
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action, ActionOutcome, ActionResult
+from rota.queue.admin.cancel_confirmation import NotConfirmed
 from rota.queue.admin.io.actions import JobActions
 from rota.queue.admin.io.retries import read_dependents
 from rota.queue.history.retry_plan import StepChoice
 from rota.queue.job import RetryOutcome
-
-IDS_MAX: Final = 500
-"""The most jobs in one request. They are changed in one transaction."""
 
 section = Section("Jobs")
 
@@ -37,6 +37,7 @@ class JobSelection(Params, frozen=True, kw_only=True):
     ids: Annotated[tuple[UUID, ...], Meta(min_length=1, max_length=IDS_MAX)]
     to_queue: Name | None = None
     force: bool = False
+    seen: SeenJobs | None = None
 
 
 class MoveParams(JobRef, frozen=True, kw_only=True):
@@ -74,6 +75,13 @@ class CancelParams(JobRef, frozen=True, kw_only=True):
     """Names a job. `force` skips or interrupts the compensation of a job whose task has `compensate=True`."""
 
     force: bool = False
+    seen: SeenJobs | None = None
+
+
+class DeleteParams(JobRef, frozen=True, kw_only=True):
+    """Names a job."""
+
+    seen: SeenJobs | None = None
 
 
 @section.operation("POST", "/jobs/{id}/retry", role=Role.OPERATOR)
@@ -119,25 +127,25 @@ async def cancel_job(call: Call, params: CancelParams) -> JobOutcome:
 
     A job that compensates has the outcome `stopping`, and ends after its compensation.
     """
-    return await _apply_to_one(call, Action.CANCEL, params, force=params.force)
+    (result,) = await _apply(call, Action.CANCEL, [params.id], force=params.force, seen=params.seen)
+    return reported(call, result)
 
 
 @section.operation("DELETE", "/jobs/{id}", role=Role.OPERATOR)
-async def delete_job(call: Call, params: JobRef) -> JobOutcome:
+async def delete_job(call: Call, params: DeleteParams) -> JobOutcome:
     """Delete a job with its tries and its log.
 
     A running job, a runner's job and a job of an open batch are refused with status 409.
     """
-    return await _apply_to_one(call, Action.DELETE, params)
+    (result,) = await _apply(call, Action.DELETE, [params.id], seen=params.seen, back="/jobs")
+    return reported(call, result)
 
 
 @section.operation("POST", "/job-actions", role=Role.OPERATOR)
 async def act_on_jobs(call: Call, params: JobSelection) -> JobOutcomes:
     """Apply an action to several jobs, and report the outcome for each."""
     to_queue = destination(params.action, params.to_queue, call.user)
-    results = await JobActions(call.database).apply(
-        params.action, map(JobId, params.ids), actor=actor_of(call), to_queue=to_queue, force=params.force
-    )
+    results = await _apply(call, params.action, params.ids, to_queue=to_queue, force=params.force, seen=params.seen)
     call.audit["outcomes"] = dict(Counter(result.outcome.value for result in results))
     if dependents_cancelled := sum(len(result.dependents) for result in results):
         call.audit["dependents"] = dependents_cancelled
@@ -169,7 +177,7 @@ def _moved(params: MoveParams, result: JobOutcome) -> Redirect:
 
 
 @section.form(delete_job)
-def _deleted(params: JobRef, result: JobOutcome) -> Redirect:
+def _deleted(params: DeleteParams, result: JobOutcome) -> Redirect:
     return Redirect("/jobs", result.message)
 
 
@@ -180,13 +188,27 @@ def _applied(params: JobSelection, result: JobOutcomes) -> Redirect:
     return Redirect(message=message, tone="warning" if has_caveat else "success")
 
 
-async def _apply_to_one(
-    call: Call, action: Action, params: JobRef, to_queue: str | None = None, *, force: bool = False
-) -> JobOutcome:
-    (result,) = await JobActions(call.database).apply(
-        action, [JobId(params.id)], actor=actor_of(call), to_queue=to_queue, force=force
-    )
+async def _apply_to_one(call: Call, action: Action, params: JobRef, to_queue: str | None = None) -> JobOutcome:
+    (result,) = await _apply(call, action, [params.id], to_queue=to_queue)
     return reported(call, result)
+
+
+async def _apply(
+    call: Call,
+    action: Action,
+    ids: Sequence[UUID],
+    *,
+    to_queue: str | None = None,
+    force: bool = False,
+    seen: str | None = None,
+    back: str | None = None,
+) -> list[ActionResult]:
+    try:
+        return await JobActions(call.database).apply(
+            action, map(JobId, ids), actor=actor_of(call), to_queue=to_queue, force=force, seen=seen
+        )
+    except NotConfirmed as error:
+        raise AskAgain(str(error), await confirm_again(call, action, ids, force=force, back=back)) from None
 
 
 def reported(call: Call, result: ActionResult) -> JobOutcome:

@@ -1,6 +1,7 @@
 """The plan of a cancellation or a deletion of jobs by their IDs, which the user sees before the action."""
 
-from typing import Annotated, Final, Literal
+from collections.abc import Sequence
+from typing import Annotated, Final, Literal, NamedTuple
 from uuid import UUID
 
 from msgspec import Meta
@@ -8,13 +9,13 @@ from msgspec import Meta
 from rota.console.access import Role
 from rota.console.io.call import Call
 from rota.console.io.section import Section
-from rota.console.io.sections.jobs.actions import IDS_MAX
 from rota.console.io.sections.jobs.lookup import actor_of, may_change
 from rota.console.models.job_actions import EFFECTS, JobActionPlan, action_plan
 from rota.console.parameters import Params
 from rota.console.views import Page
 from rota.model.ids import JobId
 from rota.queue.admin.actions import Action
+from rota.queue.admin.cancel_confirmation import seen_jobs
 from rota.queue.admin.cancel_plan import plan_cancels
 from rota.queue.admin.consequences import consequences
 from rota.queue.admin.io.bulk import PLANNED_MAX
@@ -23,6 +24,8 @@ from rota.queue.admin.next_runs import ticked
 from rota.queue.io.statements import queue_statements
 from rota.queue.job import ENDED, JobRow
 
+IDS_MAX: Final = 500
+"""The most jobs in one request. They are changed in one transaction."""
 DEPENDENTS_READ: Final = 200
 """The most dependents that the page of a job examines, which it does at each live update."""
 
@@ -60,21 +63,39 @@ async def preview_job_action(call: Call, params: PlanParams) -> JobActionPlan:
 
 
 @section.form(preview_job_action)
-def _confirmation(params: PlanParams, plan: JobActionPlan) -> Page:
-    values = {"action": params.action, "plan": plan, "back": params.next, "effect": EFFECTS[Action(params.action)]}
-    return Page("jobs/cancel_confirm.html", values | {"force": params.force})
+def _previewed(params: PlanParams, plan: JobActionPlan) -> Page:
+    return _confirmation(params, plan, back=params.next)
 
 
-async def consequences_for_page(call: Call, job: JobRow) -> dict[str, str]:
-    """Returns the sentences that follow the questions of the buttons `cancel`, `force` and `delete` on a job's page."""
+async def confirm_again(call: Call, action: Action, ids: Sequence[UUID], *, force: bool, back: str | None) -> Page:
+    """Returns the confirmation with the current plan, for `AskAgain`."""
+    params = PlanParams(action="delete" if action is Action.DELETE else "cancel", ids=tuple(ids), force=force)
+    return _confirmation(params, await preview_job_action(call, params), back=back)
+
+
+def _confirmation(params: PlanParams, plan: JobActionPlan, *, back: str | None) -> Page:
+    values = {"action": params.action, "plan": plan, "force": params.force, "effect": EFFECTS[Action(params.action)]}
+    return Page("jobs/cancel_confirm.html", values | {"back": back})
+
+
+class Question(NamedTuple):
+    """The sentences that follow the question of a button, and the value for its form's field `seen`."""
+
+    text: str
+    seen: str
+
+
+async def consequences_for_page(call: Call, job: JobRow) -> dict[str, Question]:
+    """Returns the consequences of the buttons `cancel`, `force` and `delete` on a job's page."""
     buttons = {"cancel": (Action.CANCEL, False), "force": (Action.CANCEL, True), "delete": (Action.DELETE, False)}
-    sentences = dict.fromkeys(buttons, "")
+    questions = dict.fromkeys(buttons, Question("", seen_jobs([])))
     if job.state in ENDED or not may_change(call, job):
-        return sentences
+        return questions
     fetch = queue_statements(call.database).fetch
     facts, dependents = await read_facts(fetch, [job.id], dependents_max=DEPENDENTS_READ)
     is_partial = len(dependents) == DEPENDENTS_READ
     for button, (action, force) in buttons.items():
         plans = plan_cancels(action, facts, dependents, actor=actor_of(call), force=force, is_partial=is_partial)
-        sentences[button] = "".join(f" {consequence}" for consequence in consequences(plans))
-    return sentences
+        text = "".join(f" {consequence}" for consequence in consequences(plans))
+        questions[button] = Question(text, seen_jobs(plans))
+    return questions
