@@ -79,6 +79,7 @@ def new_worker(
             stop_grace_s=settings.stop_grace_s,
             periods_s={name: given_s(getattr(settings, name)) for name in WORKER_PERIODS},
             all_kinds=tuple(handler.kind for handler in app._handlers.values()),
+            hides_fields=bool(settings.console_hidden_fields),
             job_pool_size=settings.job_pool_size,
             cancel_grace_s=settings.cancel_grace_s,
             ends_process=ends_process,

@@ -232,7 +232,7 @@ BEGIN
                                    NEW.error, NEW.ended_at, false);
         INSERT INTO :"schema".ended_changes (finished_at, jobs, charted, kind, state, tenant, retried)
         VALUES (NEW.ended_at, 0, true, job.kind, 'queued', job.tenant, 1);
-        IF job.progress IS NOT NULL THEN
+        IF job.progress IS NOT NULL AND EXISTS (SELECT FROM :"schema".hiding_fields) THEN
             -- The next try overwrites it.
             PERFORM :"schema".add_removed_fields(NEW.job_id, :"schema".field_names(job.progress::text));
         END IF;

@@ -67,7 +67,7 @@ DECLARE
     gone      uuid[] := ARRAY(SELECT d.id FROM deleted AS d
                               WHERE (SELECT true FROM :"schema".open_jobs AS o WHERE o.id = d.id) IS NULL);
 BEGIN
-    IF cardinality(gone) < (SELECT count(*) FROM deleted) THEN
+    IF cardinality(gone) < (SELECT count(*) FROM deleted) AND EXISTS (SELECT FROM :"schema".hiding_fields) THEN
         -- A retry drops the result, and the next run overwrites the progress.
         PERFORM :"schema".add_removed_fields(d.id, :"schema".field_names(concat(d.result, d.progress)))
         FROM deleted AS d WHERE num_nonnulls(d.result, d.progress) > 0 AND d.id <> ALL (gone);

@@ -3,18 +3,27 @@
 -- The job's errors, log and keys may still quote those values, so the console hides them if it hides one of the names:
 -- see queue/admin/io/masks.py. Triggers record the names, because a writer need not know which fields are hidden.
 
+-- Has a row once a worker or a console has run with console_hidden_fields. Until then, the triggers do nothing.
+CREATE TABLE :"schema".hiding_fields (
+    is_on boolean     NOT NULL DEFAULT true,
+    since timestamptz NOT NULL DEFAULT now(),
+    CONSTRAINT hiding_fields_pkey PRIMARY KEY (is_on)
+);
+
 -- Rows are only added, so that no writer waits for another.
 CREATE TABLE :"schema".removed_fields (
     job_id uuid NOT NULL,
     id     uuid NOT NULL DEFAULT gen_random_uuid(),
-    names  text[],  -- may have JSON's escapes. `args[0]` is a positional argument, `args[*]` any. Null: too many to store.
+    names  text[],  -- may have JSON's escapes. `args[0]` is a positional argument, `args[*]` any. Null: any name.
     CONSTRAINT removed_fields_pkey PRIMARY KEY (job_id, id)
 );
 
 -- The keys in JSON text, at any depth. It does not parse the text, because jsonb refuses some JSON.
+-- A text that would hold its job's lock for too long gives one null, which stands for any name.
 CREATE FUNCTION :"schema".field_names(json_text text) RETURNS text[] LANGUAGE sql IMMUTABLE AS $$
-    SELECT ARRAY(SELECT DISTINCT token[1] FROM regexp_matches(json_text, '"((?:[^"\\]|\\.)*)"(\s*:)?', 'g') AS token
-                 WHERE token[2] IS NOT NULL)
+    SELECT CASE WHEN octet_length(json_text) > 131072 THEN '{NULL}' ELSE ARRAY(
+        SELECT DISTINCT token[1] FROM regexp_matches(json_text, '"((?:[^"\\]|\\.)*)"(\s*:)?', 'g') AS token
+        WHERE token[2] IS NOT NULL) END
 $$;
 
 -- Each string and number of a payload, once for each field or positional argument that contains it.
@@ -38,7 +47,8 @@ BEGIN
         RETURN;
     END IF;
     INSERT INTO :"schema".removed_fields (job_id, names)
-    SELECT of_job, CASE WHEN count(*) < 100 AND cardinality(removed) <= 500 THEN removed END
+    SELECT of_job,
+           CASE WHEN count(*) < 100 AND cardinality(removed) <= 500 AND array_position(removed, NULL) IS NULL THEN removed END
     FROM :"schema".removed_fields AS r WHERE r.job_id = of_job
     HAVING bool_or(r.names IS NULL OR r.names @> removed) IS NOT TRUE;
 END
@@ -50,9 +60,12 @@ CREATE FUNCTION :"schema".payload_replaced() RETURNS trigger
 DECLARE
     removed text[] := '{}';
 BEGIN
+    IF NOT EXISTS (SELECT FROM :"schema".hiding_fields) THEN
+        RETURN NULL;
+    END IF;
     IF OLD.payload <> NEW.payload THEN
         -- Comparing larger payloads would hold the job's lock for too long.
-        IF octet_length(OLD.payload::text) + octet_length(NEW.payload::text) > 65536 THEN
+        IF octet_length(OLD.payload::text) + octet_length(NEW.payload::text) > 16384 THEN
             removed := :"schema".field_names(OLD.payload::text) || ARRAY['args[*]'];
         ELSE
             removed := ARRAY(SELECT DISTINCT lost.name
@@ -70,9 +83,11 @@ BEGIN
     RETURN NULL;
 END
 $$;
--- A job that a duplicate changes before its first run has quoted nothing yet.
+-- A job that a duplicate changes before its first run has quoted nothing yet. Each requeue sets the payload, so a
+-- large one is read only by the function.
 CREATE TRIGGER payload_replaced AFTER UPDATE OF payload ON :"schema".open_jobs FOR EACH ROW
     WHEN (CASE WHEN OLD.replaced_as IS DISTINCT FROM NEW.replaced_as THEN OLD.lease_epoch > 0
+               WHEN pg_column_size(OLD.payload) > 2000 THEN true
                ELSE OLD.payload <> NEW.payload END)
     EXECUTE FUNCTION :"schema".payload_replaced();
 
@@ -80,6 +95,9 @@ CREATE FUNCTION :"schema".value_removed() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off AS $$
 BEGIN
+    IF NOT EXISTS (SELECT FROM :"schema".hiding_fields) THEN
+        RETURN NULL;
+    END IF;
     IF TG_OP = 'UPDATE' AND OLD.result IN (NEW.result, (SELECT r.value FROM :"schema".rejected_values AS r
                                                         WHERE r.job_id = OLD.job_id ORDER BY r.number DESC LIMIT 1)) THEN
         RETURN NULL;

@@ -1,6 +1,7 @@
 """A text stays hidden when the job loses the hidden value that it quotes, and when another job repeats it."""
 
 import contextlib
+import json
 
 import pytest
 
@@ -62,9 +63,11 @@ async def error_of(client, job_id) -> str:
 
 
 async def test_the_texts_of_a_job_that_has_lost_a_hidden_value_are_hidden(site, app):
-    client, database = await site.client(), await app._database()
+    database = await app._database()
     payload = {"user": {"card": SECRET}, "amount": 1}
     async with working(app):
+        await eventually(lambda: query(app, "SELECT FROM rota.hiding_fields"))
+        client = await site.client()
         duplicate = await app.enqueue("patient", payload, dedupe=rota.replace_key("one"))
         new = [app.new("charge", one) for one in (payload, payload, {"in": "step"}, {"in": "progress"})]
         kept, corrected, restarted, overwritten = await run_jobs(app, *new)
@@ -117,3 +120,15 @@ async def test_an_error_that_another_job_or_an_alert_repeats_is_masked(site, app
     await shown(client, *jobs)
     for path in bodies:
         assert SECRET not in (await client.get(path)).text
+
+
+async def test_removed_names_are_recorded_only_once_a_console_hides_fields(site, app):
+    job = await app.enqueue("charge", {"card": SECRET})
+    replace = "UPDATE rota.open_jobs SET payload = $2::text::jsonb WHERE id = $1"
+    await query(app, replace, job.id, json.dumps({"text": "x" * 200_000}))
+    assert await query(app, "SELECT FROM rota.removed_fields") == []
+
+    await (await site.client()).get("/jobs")
+    await eventually(lambda: query(app, "SELECT FROM rota.hiding_fields"))
+    await query(app, replace, job.id, "{}")
+    assert [row["names"] for row in await query(app, "SELECT names FROM rota.removed_fields")] == [None]

@@ -51,7 +51,7 @@ _PRIVILEGES: Final = {
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
         "SELECT ON": f"jobs deleted_dependents declared_kinds connected_runners session_callers {_SUMMARIES}",
-        "SELECT, INSERT ON": "cancelled_parents",
+        "SELECT, INSERT ON": "cancelled_parents hiding_fields",
         "INSERT ON": "pending_successes pending_cancels pending_holds",
         _CALL: f"""apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since
             compensating_since kept_result {_MONITORING}""",

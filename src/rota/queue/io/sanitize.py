@@ -12,7 +12,7 @@ from rota.queue.io.statements import queue_statements
 KEPT: Final = frozenset({
     "schedules", "passes", "celery_schedules", "pauses", "queue_pauses", "limit_overrides", "retention",
     "declared_kinds", "role_capacities", "forever_keys", "disabled_organisations", "celery_bindings",
-    "retention_periods",
+    "retention_periods", "hiding_fields",
 })  # fmt: skip
 """The tables that keep their rows. All others are emptied, so that a new table is safe by default."""
 NOTE: Final = "rota sanitize: this database is a copy"

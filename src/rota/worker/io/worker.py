@@ -53,6 +53,7 @@ from rota.queue.fleet.declared_kinds import DeclaredKind
 from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.servers import Server
 from rota.queue.history.tries import TryEnd
+from rota.queue.io.hiding_fields import start_hiding_fields
 from rota.queue.io.store import Store
 from rota.queue.job import Finish
 from rota.queue.monitor.io.queries import MonitorQueries
@@ -149,6 +150,8 @@ class WorkerOptions:
     """The retention settings in seconds, or None for those that are not set."""
     all_kinds: tuple[KindSettings, ...] = ()
     """All of the application's kinds, for their retention."""
+    hides_fields: bool = False
+    """Whether `console_hidden_fields` is set. Django's admin has no start at which it could store that."""
     job_pool_size: int = 6
     cancel_grace_s: float = 10.0
     ends_process: bool = False
@@ -641,6 +644,8 @@ class Worker:
             asyncio.create_task(self._stops.run()),
             asyncio.create_task(self._report_first_poll()),
         ]
+        if self._options.hides_fields:
+            loops.append(asyncio.create_task(start_hiding_fields(self._database)))
         if self._target.listens:
             listener = Listener(
                 self._target,
