@@ -70,5 +70,7 @@ async def retry(queue: Queue, job_id: rota.JobId, choice: StepChoice) -> None:
         await jobs.retry(ids=children, dependents=True)
         if not (await queue.app.status(job_id)).ended:
             return
-    changes = await jobs.retry(ids=[job_id], dependents=True, **structs.asdict(choice))
+    options = structs.asdict(choice)
+    del options["keep_start"]  # Only a correction sets it.
+    changes = await jobs.retry(ids=[job_id], dependents=True, **options)
     assert job_id in changes.changed, f"the retry is refused: {changes.skipped}"

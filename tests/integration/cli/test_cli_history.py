@@ -145,8 +145,10 @@ def test_failed_jobs_of_a_kind_run_again(rota: Rota) -> None:
     assert at(rota.dsn, states).count(State.FAILED) == 5
     done = rota(*call, "--yes")
     assert done.status == 1, "one job was not retried"
-    assert done.out.splitlines()[:2] == ["mail: 4 failed", "3 queued"]
-    assert done.out.splitlines()[2].startswith(f"{ids[3]} was not retried: job ")
+    counted, _, predicted, queued, held = done.out.splitlines()
+    assert (counted, queued) == ("mail: 4 failed", "3 queued")
+    assert predicted.startswith(f"  {ids[3]} (mail) would not be retried: job ")
+    assert held.startswith(f"{ids[3]} was not retried: job ")
     assert at(rota.dsn, states) == [*[State.QUEUED] * 3, State.FAILED, State.FAILED, State.QUEUED]
     assert rota.json("jobs", "retry", "--failed", "--task", "other", "--yes") == {
         "failed": {"other": 1},

@@ -75,3 +75,18 @@ async def test_the_confirmation_of_a_forced_cancellation_names_dependents_and_st
     page = await client.submit("preview_job_action", action="cancel", ids=str(job), force="true")
     assert "1 dependent is cancelled too" in text_of(page)
     assert 'name="force" value="true"' in page.text
+
+
+@pytest.mark.ci
+async def test_previews_name_the_jobs_that_wait_for_another(site, tmp_path):
+    app, client = site.app, await site.client("operator")
+    first = await one(app, "scheduled", kind="import")
+    second = await one(app, kind="mail", after=[first])
+    (refusal,) = (await client.get("/api/bulk-actions/preview?action=run_now")).json()["consequences"]
+    assert [job["id"] for job in refusal["jobs"]] == [str(second)]
+
+    await app.cancel(first)
+    dry_run = ("retry", "--state", "cancelled", "--dry-run")
+    assert f"{second} (mail) would not be retried" in await command(app, tmp_path, *dry_run, "--task", "mail")
+    assert "would not be retried" not in await command(app, tmp_path, *dry_run)
+    assert "It will be cancelled again" in text_of(await client.get("/bulk-actions/new?action=retry&kind=mail"))

@@ -22,7 +22,15 @@ from rota.io.actor import current_actor
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.admin.actions import APPLIES_TO, CHANGES, REFUSALS, Action, ActionOutcome, ActionResult, Actor
-from rota.queue.admin.consequences import NO_EFFECTS, Consequence, SideEffects, consequences, refusals, side_effect
+from rota.queue.admin.consequences import (
+    NO_EFFECTS,
+    AffectedJob,
+    Consequence,
+    SideEffects,
+    consequences,
+    refusals,
+    side_effect,
+)
 from rota.queue.history.retry_plan import NO_CHOICE, StepChoice
 from rota.queue.job import ENDED, State
 from rota.queue.monitor.search import SearchFilter
@@ -117,7 +125,7 @@ class FilterCommand:
             jobs = MatchingJobs(store.database, self.action, selected, actor=actor)
             ends_jobs = self.action in (Action.CANCEL, Action.DELETE)
             ending: list[JobId] = []
-            refused = []
+            refused: dict[AffectedJob, ActionOutcome] = {}
             counts = Counter[State]()
             with progress_bar("Counting", total=None, hidden=self.as_json) as advance:
                 async for state, ids in jobs.by_state():
@@ -126,7 +134,7 @@ class FilterCommand:
                     if ends_jobs and state not in ENDED:
                         ending += ids
                     if self.action is Action.DELETE:
-                        refused += await jobs.refused(ids)
+                        refused |= await jobs.refused(ids)
             if ends_jobs:
                 self._findings.consequences = refusals(refused) + consequences(await jobs.cancel_plans(ending))
             named = self.job_filter.jobs.kinds or ()

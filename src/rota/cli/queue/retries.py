@@ -180,7 +180,7 @@ class RetryMatching(FilterCommand):
     with_dependents: bool = False
     matching: set[JobId] = field(default_factory=set)
     noted: list[RetryPlan] = field(default_factory=list)
-    """The plans of the matching jobs that have notes for the user, or whose key is held."""
+    """The plans of the matching jobs that have notes for the user, or that may be refused."""
     pauses: set[PauseTarget] = field(default_factory=set)
     dependents: set[JobId] = field(default_factory=set)
     left: list[RetryPlan] = field(default_factory=list)
@@ -189,15 +189,24 @@ class RetryMatching(FilterCommand):
     async def _count_page(self, database: Database, ids: list[JobId]) -> int:
         self.matching.update(ids)
         plans = await preview(database, ids, self.choice, by_filter=True)
-        self.noted.extend(plan for plan in plans.values() if plan.notes or plan.holder)
+        self.noted.extend(plan for plan in plans.values() if plan.notes or plan.holder or plan.awaited)
         for plan in (await name_pauses(queue_statements(database).fetch, plans)).values():
             self.pauses.update(plan.pauses)
         self.dependents.update(set(await read_dependents(database, ids)) - self.matching)
         self.dependents.difference_update(ids)
         return len(ids)
 
+    def _to_check(self) -> list[RetryPlan]:
+        """Returns the noted plans, except of jobs that only wait for a job which is retried with another page."""
+        refused = set[JobId]()
+        for plan in sorted(self.noted, key=lambda plan: plan.id):
+            is_freed = plan.outcome is RetryOutcome.CANCELLED and self.matching.issuperset(plan.awaited)
+            if plan.outcome is not RetryOutcome.QUEUED and not (is_freed and refused.isdisjoint(plan.awaited)):
+                refused.add(plan.id)
+        return [plan for plan in self.noted if plan.notes or plan.id in refused]
+
     def _print_plan(self) -> None:
-        refused_first = sorted(self.noted, key=lambda plan: plan.outcome is RetryOutcome.QUEUED)
+        refused_first = sorted(self._to_check(), key=lambda plan: plan.outcome is RetryOutcome.QUEUED)
         _print_plans("Jobs to check", refused_first, _predict)
         if self.choice.clears and self.matching:
             start = _starting_point(self.choice)
@@ -232,7 +241,7 @@ class RetryMatching(FilterCommand):
 
     def _plan_json(self) -> dict[str, object]:
         plan = {
-            "plans": [_plan_as_json(one) for one in (*self.noted, *self.left)],
+            "plans": [_plan_as_json(one) for one in (*self._to_check(), *self.left)],
             "dependents": sorted(self.dependents),
             "pauses": sorted(self.pauses),
         }
@@ -326,7 +335,7 @@ def _print_details(plan: RetryPlan | None, indent: int = 2) -> None:
         _print(f"It depends on {listed('job', plan.awaited)}, which did not succeed.", indent)
     for note in plan.notes:
         _print(note, indent)
-    if plan.advises_restart:
+    if plan.advises_restart and not plan.stays_cancelled:
         _print(CHOOSE, indent)
     if plan.signals:
         _print(KEEP_SIGNALS, indent)
@@ -360,6 +369,8 @@ def _describe(result: Retried | RetryPlan) -> str:
         doubt = "the loser of a race would win it"
     elif isinstance(result, RetryPlan) and result.is_outdated:
         doubt = "it is an outdated version"
+    elif isinstance(result, RetryPlan) and result.stays_cancelled:
+        doubt = "it has compensated"
     holder = "another job" if result.holder is None else f"job {result.holder}"
     return {
         RetryOutcome.QUEUED: "is queued",

@@ -98,7 +98,7 @@ class BulkActionPreview(Struct, frozen=True, omit_defaults=True):
     """How many jobs an action would select at the time `as_of`. Unless `exact`, there may be more.
 
     For a delete, `queued` is the number of those that have yet to run. `consequences` are what else follows from a
-    cancellation or a deletion.
+    cancellation or a deletion, and the jobs that those or Run now would skip.
     """
 
     count: int

@@ -9,8 +9,11 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final
 
+from msgspec import structs
+
 from rota.contrib.django import conf
 from rota.contrib.django.admin_contents import masks_of
+from rota.formats.hints import ROTA
 from rota.io.without_loop import without_loop
 from rota.model.ids import JobId
 from rota.queue.admin.actions import (
@@ -61,7 +64,7 @@ class Retry:
     def warnings(self) -> list[str]:
         """Returns what the user must know before the retry."""
         plans = without_loop(read_plans(_run, self._ids[:PREVIEW_MAX], by_filter=self.by_filter))
-        results = [*map(result_of, plans.values())]
+        results = [*map(_result_of_retry, plans.values())]
         warnings = [*_job_notes(results), *self._left_dependents("These dependents stay as they are")]
         if len(self._ids) > PREVIEW_MAX:
             warnings.append(f"This preview has checked {PREVIEW_MAX:,} jobs. The retry checks all.")
@@ -75,7 +78,7 @@ class Retry:
         plans: dict[JobId, RetryPlan] = {}
         for job_id in self._ids:
             plans |= without_loop(retry_jobs(_run, [job_id], by_filter=self.by_filter))
-        return [*self._refused, *map(result_of, without_loop(name_pauses(_run, plans)).values())]
+        return [*self._refused, *map(_result_of_retry, without_loop(name_pauses(_run, plans)).values())]
 
     def notes(self, results: Sequence[ActionResult]) -> list[str]:
         """Returns what the user must know afterwards, besides the number of changed jobs."""
@@ -132,6 +135,14 @@ def clock() -> datetime:
     """Returns the database's current time."""
     now: datetime = _fetch("SELECT clock_timestamp() AS now")[0]["now"]
     return now
+
+
+def _result_of_retry(plan: RetryPlan) -> ActionResult:
+    """The admin cannot clear steps, so it names the command that can."""
+    if plan.advises_restart and not plan.stays_cancelled:
+        hint = f"To run it from the beginning, use `{ROTA} jobs retry {plan.id} --restart`."
+        plan = structs.replace(plan, notes=[*plan.notes, hint])
+    return result_of(plan)
 
 
 def _refusals(results: Sequence[ActionResult]) -> Counter[str]:

@@ -100,10 +100,7 @@ REFUSALS: Final = {
     ActionOutcome.WAITING: "The job is waiting for a signal, a sleep or other jobs, and cannot continue before that.",
     ActionOutcome.NO_SUCH_STEP: "The job has no step of that name.",
     ActionOutcome.CANCELLED_AGAIN: "The job depends on a job that did not succeed. Retry that job first.",
-    ActionOutcome.NEEDS_CHOICE: (
-        "The job's work may have been undone, a newer job has its key, or the loser of a race would win it. "
-        "Check its plan, and retry it by its ID."
-    ),
+    ActionOutcome.NEEDS_CHOICE: "The job needs a choice, which the plan of its retry explains.",
 }
 """The outcomes that left the job unchanged, each with its reason."""
 

@@ -32,6 +32,7 @@ class CancelFacts(Struct, frozen=True, kw_only=True):
     Attributes:
         key: Its uniqueness key.
         compensates: Whether it is open, and has begun work that its task undoes if it is cancelled.
+        parked: Whether it waits for its order key or its limit key.
     """
 
     id: JobId
@@ -43,6 +44,7 @@ class CancelFacts(Struct, frozen=True, kw_only=True):
     compensates: bool = False
     may_still_run: bool = False
     batch_open: bool = False
+    parked: bool = False
 
 
 class Dependent(Struct, frozen=True, kw_only=True):

@@ -1,7 +1,7 @@
 """Words the consequences of an action on jobs: before it from its plans, and afterwards from its results."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Self
 
@@ -81,11 +81,11 @@ def consequences(plans: Sequence[CancelPlan]) -> list[Consequence]:
     return found
 
 
-def refusals(plans: Sequence[CancelPlan]) -> list[Consequence]:
-    """Groups the jobs that these plans refuse by the reason, for a preview that does not list each job."""
+def refusals(outcomes: Mapping[AffectedJob, ActionOutcome]) -> list[Consequence]:
+    """Groups the jobs that an action refuses by the reason, for a preview that does not list each job."""
     found = []
     for outcome, reason in REFUSALS.items():
-        if jobs := tuple(AffectedJob(plan.id, plan.kind, plan.state) for plan in plans if plan.outcome is outcome):
+        if jobs := tuple(job for job in outcomes if outcomes[job] is outcome):
             found.append(
                 Consequence(f"{_counted(len(jobs), 'job', 'jobs')} will be skipped. {reason.rstrip('.')}", jobs)
             )

@@ -5,7 +5,8 @@ failure of a step and has then called other steps, those may have undone its ear
 succeeds would skip them, and would end as done on results that are untrue. So the operator must choose what becomes of
 the steps. A job that a filter has selected also needs a choice if it is outdated, or if another job may have undone
 its work, because the operator has not looked at it. A retry is also refused if it would discard the signal that has won
-a race, and let a loser win at once. docs/reference/administration.md has the table of what a job keeps.
+a race, and let a loser win at once, or if the job has compensated and would only be cancelled again.
+docs/reference/administration.md has the table of what a job keeps.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set
@@ -142,6 +143,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
         newer: A newer job whose work it may overwrite.
         is_outdated: Whether it needs a choice because of that job. Only a retry by its ID runs it.
         late_winners: The losers of a race that would win it at once. The job then needs `keep_signals`.
+        stays_cancelled: Whether it keeps the step at which it began to compensate, and so ends as cancelled again.
         pauses: The pauses that hold it when it is queued. `with_pauses` adds them.
         notes: Sentences on these and on whatever else makes it differ from a fresh job.
     """
@@ -158,6 +160,7 @@ class RetryPlan(Struct, frozen=True, kw_only=True):
     newer: JobId | None
     is_outdated: bool = False
     late_winners: list[str] = []
+    stays_cancelled: bool = False
     pauses: Sequence[PauseTarget] = ()
     notes: list[str]
     changes: RetryChanges
@@ -251,7 +254,10 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
 
     undo_jobs = job.undo_jobs if job.has_finished_steps or job.has_progress else []
     is_outdated = not is_named and job.newer is not None
-    may_be_undone = later or (undo_jobs and not is_named)
+    stays_cancelled = _stays_cancelled(job, steps)
+    # A forced cancellation may have interrupted the compensation, which the retry then finishes.
+    has_compensated = stays_cancelled and not any(step.state is WAITING and not step.abandoned for step in job.steps)
+    may_be_undone = later or has_compensated or (undo_jobs and not is_named)
     has_choice = choice.keep_steps or choice.clears
     late_winners = _late_winners(job, steps)
 
@@ -303,6 +309,7 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
         newer=job.newer,
         is_outdated=is_outdated,
         late_winners=late_winners,
+        stays_cancelled=stays_cancelled,
         notes=[],
         changes=changes,
     )
@@ -315,9 +322,16 @@ def _plan(job: RetryFacts, choice: StepChoice, *, retried: Set[JobId], is_depend
     if choice.from_step is not None:
         notes += [*_repeat_notes(job, steps, choice.from_step), *_race_notes(job, steps)]
     notes += _notes(job, plan)
-    if outcome is RetryOutcome.NEEDS_CHOICE and (is_outdated or not later):
+    if outcome is RetryOutcome.NEEDS_CHOICE and (is_outdated or not (later or has_compensated)):
         notes.append(f"To run it anyway, retry it by its ID: `{ROTA} jobs retry {job.id}`.")
     return structs.replace(plan, notes=notes)
+
+
+def _stays_cancelled(job: RetryFacts, steps: StepChanges) -> bool:
+    """Every replay raises a cancellation that a step has stored, unless the retry removes that step."""
+    gone = {*steps.deleted, *(step.name for step in removed(steps, job.steps))}
+    stored = {step.name for step in job.steps if step.state is CANCELLED and not step.abandoned}
+    return job.state is State.CANCELLED and bool(stored - gone)
 
 
 def _first_cleared(job: RetryFacts, choice: StepChoice) -> int | None:
@@ -414,6 +428,9 @@ def _step_notes(job: RetryFacts, steps: StepChanges) -> Iterator[str]:
 
 
 def _notes(job: RetryFacts, plan: RetryPlan) -> Iterator[str]:
+    if plan.stays_cancelled:
+        yield "Its task has received the cancellation, so with these steps it can only end as cancelled again."
+        yield f"To run it from the beginning, use `{ROTA} jobs retry {job.id} --restart`."
     if plan.undo_jobs:
         yield f"Its failure has enqueued {listed('job', plan.undo_jobs)}, which may undo its work."
     if plan.signals:

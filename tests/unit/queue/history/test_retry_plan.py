@@ -444,3 +444,26 @@ def test_a_note_names_three_items_and_counts_the_others(items, text):
 def test_the_first_job_that_is_queued_takes_a_shared_key(first, second, outcome):
     planned = plan_retries([facts(id=OTHER, **first), facts(**second)], StepChoice())[JOB]
     assert (planned.outcome, planned.holder) == (outcome, OTHER if outcome == "held" else None)
+
+
+INTERRUPTED = step("hotel", 2, "cancelled")
+
+
+@pytest.mark.parametrize(
+    ("steps", "state", "choice", "outcome", "stays_cancelled"),
+    [
+        ([INTERRUPTED, REFUND], "cancelled", {}, "needs_choice", True),
+        ([INTERRUPTED, REFUND], "cancelled", {"keep_steps": True}, "queued", True),
+        ([INTERRUPTED, REFUND], "cancelled", {"from_step": "refund"}, "queued", True),
+        ([INTERRUPTED, REFUND], "cancelled", {"from_step": "hotel"}, "queued", False),
+        ([INTERRUPTED, REFUND], "cancelled", {"restart": True}, "queued", False),
+        # A forced cancellation before the compensation and during it, and a compensation that has failed.
+        ([step("hotel", 2, "waiting")], "cancelled", {}, "queued", False),
+        ([INTERRUPTED, step("refund", 3, "waiting")], "cancelled", {}, "queued", True),
+        ([INTERRUPTED, step("refund", 3, "failed")], "failed", {}, "queued", False),
+    ],
+)
+def test_a_job_that_has_compensated_needs_a_choice(steps, state, choice, outcome, stays_cancelled):
+    planned = plan_retries([facts(*steps, state=State(state))], StepChoice(**choice))[JOB]
+    assert (planned.outcome, planned.stays_cancelled) == (outcome, stays_cancelled)
+    assert any("--restart" in note for note in planned.notes) == stays_cancelled

@@ -62,7 +62,7 @@ class Shop:
         return [step.name for step in await self.app.steps(self.job) if step.state == "cancelled"]
 
     def retry(self, **options):
-        self.queue._store.retry(self.job.id, **options)
+        return self.queue._store.retry(self.job.id, **options).outcome
 
 
 @pytest.fixture(params=[False, True], ids=["plain", "replayed"])
@@ -192,7 +192,8 @@ async def test_a_failed_compensation_fails_the_job_and_a_retry_completes_it(shop
     assert await shop.cancel() is rota.State.QUEUED
     assert (await shop.end(), shop.effects) == (("cancelled", "Not wanted"), ["charge", "refund"])
 
-    shop.retry()
+    assert shop.retry() == "needs_choice"
+    assert shop.retry(keep_steps=True) == "queued"
     assert (await shop.end(), shop.effects) == (("cancelled", "Not wanted"), ["charge", "refund"])
     shop.retry(restart=True)
     await shop.queue.drain(for_s=2 * DAY)

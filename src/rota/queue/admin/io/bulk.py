@@ -34,7 +34,6 @@ PLANNED_MAX: Final = 2000
 """The most jobs, and the most dependents, that the preview of a cancellation or a deletion examines."""
 KEEP_S: Final = 30 * 86_400.0
 """How long an ended bulk action is kept."""
-_ONLY_NEWEST: Final = "This preview has checked only the newest jobs."
 
 
 class BulkActions:
@@ -73,25 +72,24 @@ class BulkActions:
     async def consequences(
         self, action: Action, wanted: SearchFilter, *, actor: Actor, as_of: datetime
     ) -> list[Consequence]:
-        """Returns the consequences and the refusals of a cancellation or a deletion, as the newest jobs show them."""
+        """Returns the refusals and consequences of a cancellation, a deletion or Run now, for the newest jobs."""
         selected = selection(action, wanted, actor=actor, as_of=as_of)
-        if selected is None or action not in (Action.CANCEL, Action.DELETE):
+        if selected is None or action in (Action.RETRY, Action.MOVE):
             return []
         search = JobSearch(self._database, Viewer(actor.tenant), mask=masked_errors)
         jobs = MatchingJobs(self._database, action, selected, actor=actor)
-        known, refused = [], []
-        if still_open := tuple(state for state in selected.states if state not in ENDED):
-            found = await search.ids(replace(selected, states=still_open), limit=PLANNED_MAX)
-            known += consequences(await jobs.cancel_plans(found.ids, dependents_max=PLANNED_MAX))
-            refused += await jobs.refused(found.ids)
-            if found.next is not None:
-                known.append(Consequence(f"{_ONLY_NEWEST} Others may have dependents too"))
-        if ended := tuple(state for state in selected.states if state in ENDED):
-            found = await search.ids(replace(selected, states=ended), limit=CHUNK_MAX)
-            refused += await jobs.refused(found.ids)
-            if found.next is not None:
-                known.append(Consequence(f"{_ONLY_NEWEST} The action may skip others"))
-        return [*refusals(refused), *known]
+        found = await search.ids(selected, limit=CHUNK_MAX)
+        known = refusals(await jobs.refused(found.ids))
+        if found.next is not None and action is not Action.CANCEL:
+            known.append(Consequence("This preview has checked only the newest jobs for reasons to skip them"))
+        if action is Action.RUN_NOW or set(selected.states) <= set(ENDED):
+            return known
+        still_open = replace(selected, states=tuple(state for state in selected.states if state not in ENDED))
+        found = await search.ids(still_open, limit=PLANNED_MAX)
+        known += consequences(await jobs.cancel_plans(found.ids, dependents_max=PLANNED_MAX))
+        if found.next is not None:
+            known.append(Consequence("This preview has checked only the newest jobs. Others may have dependents too"))
+        return known
 
     async def retry_plans(
         self, wanted: SearchFilter, *, actor: Actor, as_of: datetime

@@ -7,10 +7,21 @@ from itertools import batched
 
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
-from rota.queue.admin.actions import REFUSALS, Action, ActionOutcome, ActionResult, Actor
+from rota.queue.admin.actions import (
+    Action,
+    ActionOutcome,
+    ActionResult,
+    Actor,
+    Subject,
+    is_built_in,
+    is_periodic,
+    outlasts_run_now,
+    refusal,
+)
 from rota.queue.admin.cancel_plan import CancelPlan
+from rota.queue.admin.consequences import AffectedJob
 from rota.queue.admin.io.actions import CHUNK_MAX, ActionTransaction, JobActions
-from rota.queue.admin.io.cancels import read_cancel_plans
+from rota.queue.admin.io.cancels import read_cancel_plans, read_facts
 from rota.queue.admin.io.masked_errors import masked_errors
 from rota.queue.admin.next_runs import spared_runs
 from rota.queue.history.retry_order import awaited_first
@@ -19,6 +30,7 @@ from rota.queue.io.statements import queue_statements
 from rota.queue.io.store import Store
 from rota.queue.job import State
 from rota.queue.monitor.io.search import EXAMINED_MAX, JobSearch
+from rota.queue.monitor.io.waits import WaitQueries
 from rota.queue.monitor.overview import Viewer
 from rota.queue.monitor.search import HIGHEST_ID, SearchFilter
 lazy from rota.queue.admin.io.retries import read_awaited
@@ -80,11 +92,25 @@ class MatchingJobs:
         reached = {one.id for plan in await read(notable) for one in (*plan.dependents, *plan.released)}
         return [plan for plan in await read(sorted(notable | (reached & selected.keys()))) if plan.has_consequences]
 
-    async def refused(self, ids: Sequence[JobId]) -> list[CancelPlan]:
-        """Returns the plans of those matching jobs that a cancellation or a deletion refuses."""
-        fetch = queue_statements(self._database).fetch
-        plans = await read_cancel_plans(fetch, self._action, ids, actor=self._actor, dependents_max=0)
-        return [plan for plan in plans if plan.outcome in REFUSALS]
+    async def refused(self, ids: Sequence[JobId]) -> dict[AffectedJob, ActionOutcome]:
+        """Returns those matching jobs that a cancellation, a deletion or Run now would refuse, with the reasons."""
+        jobs, _ = await read_facts(queue_statements(self._database).fetch, ids, dependents_max=0)
+        waits = await WaitQueries(self._database).waits_by_id(ids) if self._action is Action.RUN_NOW else {}
+        refused = {}
+        for job in jobs:
+            subject = Subject(
+                job.state,
+                for_runner=job.for_runner,
+                built_in=is_built_in(job.kind),
+                periodic=is_periodic(job.kind, job.key),
+                due=False,  # Run now selects no job that is due.
+                may_still_run=job.may_still_run,
+                batch_open=job.batch_open,
+                waiting=job.parked or outlasts_run_now(waits.get(job.id, ())),
+            )
+            if outcome := refusal(self._action, subject, actor=self._actor):
+                refused[AffectedJob(job.id, job.kind, job.state)] = outcome
+        return refused
 
     async def by_state(self) -> AsyncIterator[tuple[State, list[JobId]]]:
         """Yields all jobs, for an exact count. Each item is a state and further jobs in it."""

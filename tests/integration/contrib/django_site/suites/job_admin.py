@@ -88,6 +88,7 @@ class Search(AdminTest):
         self.assertEqual(self.found(error="http"), {busy, unpaid})
         self.assertEqual(self.found(error="%", q="charge", state__exact="failed"), {busy})
         self.assertEqual(self.found(error="5_3"), set())
+        self.assertEqual(self.found(error="HTTP 40 "), set())
         for invalid in ({"error": "\0"}, {"error": "a", "error_below": "b"}):
             self.assertEqual(self.client.get(LIST, invalid).status_code, 302)
         self.act("retry", unpaid, query="?error=503", select_across=1)
@@ -119,6 +120,11 @@ class Retry(AdminTest):
         self.assertEqual(LogEntry.objects.get().user, self.user)
         self.assertContains(self.client.get(f"{LIST}{job}/history/"), "Queued again.")
 
+    def test_the_result_names_a_pause(self):
+        job = failed()
+        execute("INSERT INTO rota.pauses (scope, name, paused_by, paused_at) VALUES ('kind', 'charge', 'ann', now())")
+        self.assertContains(self.act("retry", job), "It does not start during the pause of the task charge.")
+
     def test_it_needs_a_post_a_token_and_the_permission(self):
         job = failed()
         url = f"{LIST}{job}/retry/"
@@ -140,7 +146,9 @@ class Retry(AdminTest):
             "INSERT INTO rota.tries (job_id, epoch, started_at, ended_at, holder, ended, undo_jobs)"
             " SELECT id, 1, now(), now(), 'host:1', 'failed', ARRAY[id] FROM rota.ended_jobs"
         )
-        self.assertContains(self.act("retry", job, select_across=1), "1 will be skipped.")
+        preview = self.act("retry", job, select_across=1)
+        self.assertContains(preview, "1 will be skipped.")
+        self.assertContains(preview, f"jobs retry {job} --restart")
         page = self.client.post(f"{LIST}{job}/retry/")
         self.assertContains(page, "which may undo its work")
         self.assertEqual(state_of(job), "failed")
