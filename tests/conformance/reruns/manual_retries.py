@@ -2,12 +2,10 @@
 
 import re
 
-from msgspec import structs
-
 import rota
 from rota.queue.history.retry_plan import StepChoice
 from tests.conformance.reruns.histories import Retry
-from tests.conformance.reruns.queues import Queue
+from tests.conformance.reruns.queues import Queue, retry_options
 
 
 async def choose(queue: Queue, job_id: rota.JobId, wish: Retry) -> StepChoice:
@@ -70,7 +68,5 @@ async def retry(queue: Queue, job_id: rota.JobId, choice: StepChoice) -> None:
         await jobs.retry(ids=children, dependents=True)
         if not (await queue.app.status(job_id)).ended:
             return
-    options = structs.asdict(choice)
-    del options["keep_start"]  # Only a correction sets it.
-    changes = await jobs.retry(ids=[job_id], dependents=True, **options)
+    changes = await jobs.retry(ids=[job_id], dependents=True, **retry_options(choice))
     assert job_id in changes.changed, f"the retry is refused: {changes.skipped}"

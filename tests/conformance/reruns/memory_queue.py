@@ -8,14 +8,12 @@ from contextvars import Context
 from datetime import timedelta
 from unittest.mock import patch
 
-from msgspec import structs
-
 import rota
 from rota.settings import Settings
 from rota.testing import FakeClock, in_memory, memory
 from rota.testing.clock import START
 from tests.conformance.reruns.bank import Bank
-from tests.conformance.reruns.queues import KEEP_S, RETENTION, Queue
+from tests.conformance.reruns.queues import KEEP_S, RETENTION, Queue, retry_options
 from tests.reference.store import ReferenceStore
 
 
@@ -64,7 +62,7 @@ class MemoryQueue(Queue):
         return self._store._plan_retry(job_id, choice)
 
     async def retry(self, job_id, choice):
-        self._store.retry(job_id, **structs.asdict(choice))
+        self._store.retry(job_id, **retry_options(choice))
 
     async def lose_lease(self):
         # The test queue has no sweep, so the job stalls.

@@ -7,7 +7,6 @@ from contextvars import Context
 from datetime import UTC, datetime, timedelta
 
 import asyncpg
-from msgspec import structs
 
 import rota
 from rota.model.lease import Loss
@@ -16,7 +15,7 @@ from rota.settings import Settings
 from rota.worker.claiming.events import IntakeChanged
 from tests.conformance.reruns.bank import Bank
 from tests.conformance.reruns.plain import is_plain
-from tests.conformance.reruns.queues import KEEP_S, RETENTION, Queue, TooSlow
+from tests.conformance.reruns.queues import KEEP_S, RETENTION, Queue, TooSlow, retry_options
 
 WAIT_S = 60
 """Only a failing test waits this long for the worker."""
@@ -148,7 +147,7 @@ class PostgresQueue(Queue):
         return await self._store._plan_retry(job_id, choice)
 
     async def retry(self, job_id, choice):
-        await self._store.retry(job_id, **structs.asdict(choice))
+        await self._store.retry(job_id, **retry_options(choice))
 
     async def lose_lease(self):
         lease = rota.current().job.lease

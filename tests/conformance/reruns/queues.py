@@ -25,6 +25,11 @@ KEEP_S: Final = 12 * 3600
 RETENTION: Final = rules({("keep_days", ""): KEEP_S, ("keep_failed_days", ""): 60 * KEEP_S})
 
 
+def retry_options(choice: StepChoice) -> dict[str, Any]:
+    """Returns a choice as the arguments of a retry. Only a correction takes `keep_start`."""
+    return {name: getattr(choice, name) for name in choice.__struct_fields__ if name != "keep_start"}
+
+
 class TooSlow(Exception):
     """This machine was too slow to act before a deadline."""
 
