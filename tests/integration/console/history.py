@@ -59,7 +59,7 @@ async def fill(site: Site, *, database: str | None = None) -> dict[str, Owned]:
             assert response.status_code == 200, response.text
             return response.json()
 
-        things.account = f"{tenant}-user"
+        things.account = f"{tenant}-user+{tenant}"
         await create("/accounts", name=things.account, password=PASSWORD, tenant=tenant)
         await create("/tokens", name=f"{tenant} {MARKUP}")
         await create("/pauses", scope="tenant", name=tenant, note=f"{tenant} {MARKUP}")

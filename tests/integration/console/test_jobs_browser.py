@@ -64,9 +64,10 @@ async def test_finding_jobs_and_acting_on_selected_ones_by_keyboard(site):
 
     await page.get_by_role("link", name="Clear all").click()
     await page.get_by_label("Select all jobs on this page").check()
-    await button(page, "Delete").click()
-    await confirm(page)
-    await expect(page.locator("#notices")).to_contain_text("5 jobs were deleted. 1 job was skipped (the job is running")
+    await button(page, "Delete…").click()
+    await expect(page.locator("main")).to_contain_text("1 job will be skipped. The job is running")
+    await button(page, "Delete 5 jobs").click()
+    await expect(page.locator("#notices")).to_have_text("5 jobs were deleted.")
 
     await page.keyboard.press("/")
     await page.keyboard.type(str((await query(app, "SELECT id FROM rota.jobs"))[0][0]))

@@ -81,7 +81,7 @@ async def test_a_new_limit_counts_the_running_jobs_and_a_reset_lifts_it(site, ga
         await reaches(app, "leased", 6)
     entries = await query(app, "SELECT action, details FROM rota.console_audit ORDER BY id")
     assert [(action, json.loads(details)) for action, details in entries] == [
-        ("set_limits", {"kind": "free", "fleet_limit": 4}),
+        ("set_limits", {"kind": "free", "fleet_limit": 4, "keep": False}),
         ("reset_limits", {"kind": "free"}),
     ]
 
