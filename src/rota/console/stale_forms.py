@@ -17,7 +17,7 @@ FIELD: Final = "seen"
 """The parameter's name. For an error in this field, the console's script offers to load the current values."""
 
 Seen = Annotated[
-    str, Meta(max_length=64, description="Set by the console's forms, to detect a change by somebody else.")
+    str, Meta(max_length=64, description="Set by the console's forms, to detect a change by another user.")
 ]
 
 SeenJobs = Annotated[

@@ -313,7 +313,7 @@ function changeOf(field) {
   return `“${labelOf(field)}” ${change}${isEdited(field) ? ", and your value would replace that" : ""}.`;
 }
 
-// Copies the user's edits to the current version of a form. Returns a sentence for each value that somebody else changed.
+// Copies the user's edits to the current version of a form. Returns a sentence for each value that another user changed.
 function copyEdits(form, current) {
   const keyOf = (field) => JSON.stringify([field.name, field.type, isToggle(field) && field.value]);
   const fields = new Map(fieldsOf(form).map((one) => [keyOf(one), one]));

@@ -87,7 +87,7 @@ class SqlSchedules:
         """Stores a schedule, unless its definition differs from `before`, which is None for a new one.
 
         Returns:
-            The stored row, or None if somebody else has created, changed or deleted the schedule.
+            The stored row, or None if another user has created, changed or deleted the schedule.
         """
         key = request.tenant, request.name
         with suppress(_CreatedMeanwhile):
