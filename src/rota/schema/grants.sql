@@ -53,9 +53,9 @@ CREATE FUNCTION :"schema".grant_rules()
            (101, false, 'INSERT', 'tries',           'SELECT, INSERT', '{cancelled_parents}'),
            (101, false, 'INSERT', 'tries',           'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}'),
            (101, false, 'INSERT', 'forever_keys',    'SELECT, INSERT, UPDATE, DELETE', '{recorded_calls}'),
-           (111, false, 'SELECT', 'steps',           NULL,      '{removed_fields}'),
-           (111, false, 'INSERT', 'servers',         'SELECT, INSERT', '{hiding_fields}'),
-           (111, false, 'INSERT', 'console_audit',   'SELECT, INSERT', '{hiding_fields}')
+           (101, false, 'SELECT', 'messages',        NULL,      '{removed_fields}'),
+           (101, false, 'INSERT', 'servers',         'SELECT, INSERT', '{hiding_fields}'),
+           (101, false, 'INSERT', 'console_audit',   'SELECT, INSERT', '{hiding_fields}')
 $$;
 
 -- The privileges that roles other than the owner were given on a table or function: this one, or all if it is null.

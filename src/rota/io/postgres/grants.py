@@ -50,7 +50,8 @@ _PRIVILEGES: Final = {
             retention_periods webhook_targets webhook_secrets webhook_headers
             webhook_emitted_events webhook_event_deliveries webhook_tries""",
         "SELECT, UPDATE, DELETE ON": "celery_unreported",
-        "SELECT ON": f"jobs deleted_dependents declared_kinds connected_runners session_callers {_SUMMARIES}",
+        "SELECT ON": f"""jobs deleted_dependents removed_fields declared_kinds connected_runners session_callers
+            {_SUMMARIES}""",
         "SELECT, INSERT ON": "cancelled_parents hiding_fields",
         "INSERT ON": "pending_successes pending_cancels pending_holds",
         _CALL: f"""apply_left_dependency_changes delete_leftovers delete_leftovers_of has_session_since
