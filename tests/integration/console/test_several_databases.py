@@ -15,6 +15,7 @@ from rota.console.hosting.io.development import development_console
 from rota.io.clock import lease_clock
 from tests.faults.proxy import proxy
 from tests.integration.console.browser import expect
+from tests.integration.console.crawling import containing, crawl
 from tests.integration.console.history import OTHER, OWN, PRIVATE, fill, shop
 from tests.integration.console.hosting.servers import client as plain_client
 from tests.integration.console.hosting.servers import console_process
@@ -29,7 +30,6 @@ from tests.integration.console.sites import (
     text_of,
     update_now,
 )
-from tests.integration.console.test_every_route import containing, crawl
 from tests.integration.console.test_start_conditions import blocked
 from tests.integration.programs import run_rota, until
 from tests.levels import sized

@@ -6,10 +6,10 @@ import pytest
 
 import rota
 from rota import testing
+from tests.integration.console.crawling import containing, crawl
 from tests.integration.console.history import Owned
 from tests.integration.console.running_worker import working
 from tests.integration.console.sites import eventually
-from tests.integration.console.test_every_route import containing, crawl
 
 SECRET = "zzsecret"
 SCHEDULED = "zzscheduled"
