@@ -5,11 +5,11 @@ import html
 import re
 
 import pytest
-from playwright.async_api import expect
 
 import rota
 from rota.queue.io.pauses import pauses_holding
 from rota.queue.pause import describe_pauses
+from tests.integration.console.browser import expect
 from tests.integration.console.sites import MARKUP, check_page, text_of
 from tests.integration.programs import run_rota
 from tests.integration.queue.admin.seeding import query

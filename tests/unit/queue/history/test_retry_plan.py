@@ -446,21 +446,21 @@ def test_the_first_job_that_is_queued_takes_a_shared_key(first, second, outcome)
     assert (planned.outcome, planned.holder) == (outcome, OTHER if outcome == "held" else None)
 
 
-INTERRUPTED = step("hotel", 2, "cancelled")
+CANCELLED_AT = step("hotel", 2, "cancelled")
 
 
 @pytest.mark.parametrize(
     ("steps", "state", "choice", "outcome", "stays_cancelled"),
     [
-        ([INTERRUPTED, REFUND], "cancelled", {}, "needs_choice", True),
-        ([INTERRUPTED, REFUND], "cancelled", {"keep_steps": True}, "queued", True),
-        ([INTERRUPTED, REFUND], "cancelled", {"from_step": "refund"}, "queued", True),
-        ([INTERRUPTED, REFUND], "cancelled", {"from_step": "hotel"}, "queued", False),
-        ([INTERRUPTED, REFUND], "cancelled", {"restart": True}, "queued", False),
+        ([CANCELLED_AT, REFUND], "cancelled", {}, "needs_choice", True),
+        ([CANCELLED_AT, REFUND], "cancelled", {"keep_steps": True}, "queued", True),
+        ([CANCELLED_AT, REFUND], "cancelled", {"from_step": "refund"}, "queued", True),
+        ([CANCELLED_AT, REFUND], "cancelled", {"from_step": "hotel"}, "queued", False),
+        ([CANCELLED_AT, REFUND], "cancelled", {"restart": True}, "queued", False),
         # A forced cancellation before the compensation and during it, and a compensation that has failed.
         ([step("hotel", 2, "waiting")], "cancelled", {}, "queued", False),
-        ([INTERRUPTED, step("refund", 3, "waiting")], "cancelled", {}, "queued", True),
-        ([INTERRUPTED, step("refund", 3, "failed")], "failed", {}, "queued", False),
+        ([CANCELLED_AT, step("refund", 3, "waiting")], "cancelled", {}, "queued", True),
+        ([CANCELLED_AT, step("refund", 3, "failed")], "failed", {}, "queued", False),
     ],
 )
 def test_a_job_that_has_compensated_needs_a_choice(steps, state, choice, outcome, stays_cancelled):
