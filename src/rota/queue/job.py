@@ -371,7 +371,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     earlier run has stored a step, and `_key_stage` is set if the job has an order key or a key limit. `_pausing_job` is
     the ancestor that has paused the tenant which this job has inherited. `_queue` and `_baggage` are for its span.
     `_start_recorded` is true if the claim has done the work of `record_start`, and `_interrupted` if the previous run
-    was given back or ended by a shutdown.
+    was given back or ended by a shutdown. A claim returns only the first job of a chunk, whose `_chunk` has them all.
     """
 
     lease: Lease
@@ -398,6 +398,7 @@ class ClaimedJob(Struct, frozen=True, gc=False):
     _payload_notes: str | None = None
     _interrupted: bool = False
     _start_recorded: bool = False
+    _chunk: tuple[ClaimedJob, ...] | None = None
 
     @property
     def id(self) -> JobId:
@@ -526,6 +527,7 @@ class Release(Struct, frozen=True, gc=False):
         waits_for: The steps at which the job is suspended. It is due as soon as one of them can continue, or after
             `wait_s`.
         failure: Set with `reason` if the job is suspended because the try of a step failed.
+        chunk_max: The size of the job's largest next chunk. None keeps the stored one.
     """
 
     lease: Lease
@@ -541,6 +543,7 @@ class Release(Struct, frozen=True, gc=False):
     progress_step: int | None = None
     end_reason: EndReason = EndReason.OTHER
     progress_after: bytes | None = None
+    chunk_max: int | None = None
 
 
 class Swept(Struct, frozen=True, gc=False):

@@ -58,6 +58,19 @@ class Rate:
 
 
 @dataclass(frozen=True, slots=True)
+class Chunking:
+    """How the jobs of a chunk task share calls.
+
+    Attributes:
+        size: The most jobs in one call.
+        wait_s: How long a due job waits for others.
+    """
+
+    size: int
+    wait_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class Limits:
     """The limits of a kind across all workers.
 

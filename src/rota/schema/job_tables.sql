@@ -90,6 +90,10 @@ CREATE TABLE :"schema".open_jobs (
     serial_key            text COLLATE "C",
     serial_turn           boolean,
     handles_error         boolean,
+    chunk_id              uuid,
+    chunk_size            integer,
+    chunk_max             integer,
+    unknown_since         timestamptz,
     -- A claim adds a second entry for each row, which in a full page costs a search for dead entries and a split.
     CONSTRAINT open_jobs_pkey PRIMARY KEY (id) WITH (fillfactor = 45),
     CONSTRAINT open_jobs_state CHECK (state IN ('queued', 'leased'))
@@ -173,6 +177,13 @@ CREATE INDEX open_jobs_turn ON :"schema".open_jobs (kind, tenant COLLATE "C", pr
     WHERE state = 'queued' AND place = 'worker' AND tenant IS NOT NULL;
 CREATE INDEX open_jobs_generation ON :"schema".open_jobs (kind, coalesce(lease_generation, 0))
     WHERE state = 'leased' AND counted;
+
+-- ## Chunk tasks
+--   chunk_id, chunk_size       The first job of the chunk with which it was last claimed, and that chunk's number of jobs.
+--   chunk_max                  The size of its largest next chunk, after a call has failed. Null: the task's size.
+
+-- ## Deploys
+--   unknown_since              When a worker first found an argument that its task does not have.
 
 -- ## Deadlines
 --   expires_at, expires_s      The deadline for the first start, and its duration. With a duration, expires_at is null

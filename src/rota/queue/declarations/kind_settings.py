@@ -12,7 +12,7 @@ from rota.model.stored_options import CHECKS, TIMEOUT_RANGE, TIMEOUT_S_MAX, TIME
 from rota.queue.arguments.validation import PRIORITY_MAX, is_number
 from rota.queue.declarations.error_rules import class_faults
 from rota.queue.declarations.queues import DEFAULT_QUEUE, is_queue_name
-from rota.queue.limits import NO_LIMITS, Limits
+from rota.queue.limits import NO_LIMITS, Chunking, Limits
 from rota.queue.payloads.codec import check_text
 from rota.queue.retry import Fixed, RetryWaits, policy_faults
 
@@ -70,6 +70,7 @@ class KindSettings:
         repeats_only_try: Whether a job with one try runs again after a crash for which it is not to blame.
         stall_s: The declared `lease_s`, if the setting `recovery_s` has shortened it. It adds to `quiet_s`.
         step_threads: A fixed limit on the plain step functions that one job runs at once.
+        chunking: How the jobs of a chunk task share calls.
         has_default_limit: Whether neither the code, a setting nor an operator has stated `limit`.
     """
 
@@ -102,6 +103,7 @@ class KindSettings:
     repeats_only_try: bool = False
     stall_s: float = 0.0
     step_threads: int | None = None
+    chunking: Chunking | None = None
     has_default_limit: bool = field(default=False, compare=False)
 
     def check(self) -> None:

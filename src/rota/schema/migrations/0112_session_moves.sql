@@ -1,6 +1,5 @@
 -- Stores why the work of a runner job has moved to another runner, and tells a runner's sleep from its restart.
 -- Indexes the runners that share a name.
--- routines: dfbd3938fc
 
 ALTER TABLE :"schema".runner_jobs
     ADD COLUMN runner_process text,
