@@ -7,7 +7,7 @@ from rota.app.declarations import BaseBlueprint, Declarations, KindOrHandler
 from rota.errors import EnqueueError, SettingsError
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import JobFailure
-from rota.tasks.io.task import Task, check_takes, introduce
+from rota.tasks.io.task import MakeTask, Task, check_takes, introduce
 from rota.worker.io.execution.current import CURRENT
 lazy from rota.queue.periodic import Declared
 
@@ -81,8 +81,8 @@ class Blueprint(BaseBlueprint):
 
         self._in_each_app(add)
 
-    def _task[**P, T](self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
-        task = super()._task(function, name, options)
+    def _task(self, function: Any, name: object, options: Mapping[str, Any], make: MakeTask) -> Task[..., Any]:
+        task = super()._task(function, name, options, make)
         task._app = _AppOfTask(self, task.name)
         self._in_each_app(lambda app: introduce(task, app._registry))
         return task

@@ -7,7 +7,7 @@ handlers can be imported without any settings. This module opens no connections:
 import sys
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, cached_property, partial
@@ -52,11 +52,14 @@ lazy from rota.queue.declarations.default_zone import check_default_zone
 lazy from rota.queue.pass_run import PassRun
 lazy from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, checked_expiry, cron_schedule
 lazy from rota.queue.periodic import check as check_schedule
+lazy from rota.tasks.io.chunk_task import Async, ChunkTask, ChunkTaskDecorator, Entries, TakesList
 lazy from rota.tasks.io.outer_decorators import check_outermost
-lazy from rota.tasks.io.task import Task, TaskDecorator, check_takes, declare, explain_enqueue
+lazy from rota.tasks.io.task import MakeTask, Task, TaskDecorator, check_takes, declare, explain_enqueue
 lazy from rota.worker.claiming.budget import check_roles, default_limit
 lazy from rota.worker.completions.time_limit import default_quiet_s
+lazy from rota.worker.handlers.chunk_options import for_chunks
 lazy from rota.worker.handlers.handler import (
+    CHUNKING,
     PAYLOAD_TYPE,
     PREFORK,
     Handler,
@@ -114,7 +117,10 @@ class TaskDecorators:
             if not callable(function):
                 raise SettingsError(f"@app.job takes the task's name as a string, or a function; not {function!r}.")
             kind = str(name) if name and isinstance(name, str) else self._default_name(function)
-            self._add_job(kind, function, with_defaults(options, self._defaults, name=kind))
+            merged = with_defaults(options, self._defaults, name=kind)
+            if (chunking := getattr(function, CHUNKING, None)) is not None:
+                merged = for_chunks(merged, own=options, kind=kind) | {"chunking": chunking}
+            self._add_job(kind, function, merged)
             self._job_added(kind, options)
             return function
 
@@ -170,10 +176,105 @@ class TaskDecorators:
         """
         if function is None or (isinstance(function, str) and name is None):
             return lambda decorated: self.task(decorated, name=function or name, **options)
-        return self._task(function, name, options)
+        return self._task(function, name, options, Task)
 
-    def _task[**P, T](self, function: Callable[P, T], name: object, options: Mapping[str, Any]) -> Task[P, T]:
-        return declare(self, function, name=name, options=options)
+    @overload
+    def chunk_task[T](
+        self,
+        function: TakesList[T, Async[None]],
+        /,
+        *,
+        size: int = ...,
+        wait_s: Duration = ...,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> ChunkTask[T, None, Async[None]]: ...
+    @overload
+    def chunk_task[T, R](
+        self,
+        function: TakesList[T, Async[Entries[R]]],
+        /,
+        *,
+        size: int = ...,
+        wait_s: Duration = ...,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> ChunkTask[T, R, Async[Sequence[R | Exception]]]: ...
+    @overload
+    def chunk_task[T](
+        self,
+        function: TakesList[T, None],
+        /,
+        *,
+        size: int = ...,
+        wait_s: Duration = ...,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> ChunkTask[T, None, None]: ...
+    @overload
+    def chunk_task[T, R](
+        self,
+        function: TakesList[T, Entries[R]],
+        /,
+        *,
+        size: int = ...,
+        wait_s: Duration = ...,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> ChunkTask[T, R, Sequence[R | Exception]]: ...
+    @overload
+    def chunk_task[T, Returned](
+        self,
+        function: TakesList[T, Returned],
+        /,
+        *,
+        size: int = ...,
+        wait_s: Duration = ...,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> ChunkTask[T, Any, Returned]: ...
+    @overload
+    def chunk_task(
+        self,
+        function: str | None = None,
+        /,
+        *,
+        size: int = ...,
+        wait_s: Duration = ...,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> ChunkTaskDecorator: ...
+    def chunk_task(
+        self,
+        function: Any = None,
+        /,
+        *,
+        size: int = 100,
+        wait_s: Duration = 0.1,
+        name: str | None = None,
+        **options: Unpack[KindOptions],
+    ) -> Any:
+        """Registers a function that takes a list as a task: `embed.enqueue(item)` adds a job, and jobs share calls.
+
+        The function returns None, or one entry for each item: that job's result, exception or outcome. A call takes
+        one slot, and counts once against limits and rates. See docs/guide/chunk-tasks.md.
+
+        Args:
+            function: The function, or the task's name.
+            size: The most items in one call, 1 to 1,000. They all belong to one tenant.
+            wait_s: How long a due job waits for others, from 0 seconds to an hour.
+            name: The task's name, as for `task`.
+            **options: The options of `task`, except `at_most_once`, `compensate` and `step_threads`.
+
+        Raises:
+            SettingsError: An option is invalid, the name is taken, or the function cannot be a chunk task.
+        """
+        if function is None or (isinstance(function, str) and name is None):
+            return partial(self.chunk_task, size=size, wait_s=wait_s, name=function or name, **options)
+        return self._task(function, name, options, partial(ChunkTask, size=size, wait_s=wait_s))
+
+    def _task(self, function: Any, name: object, options: Mapping[str, Any], make: MakeTask) -> Task[..., Any]:
+        return declare(self, function, name=name, options=options, make=make)
 
     def _default_name(self, function: Callable[..., Any]) -> str:
         """Returns the name of a function's kind, or "" if it has none."""
@@ -328,6 +429,11 @@ class TaskDecorators:
 
     def _task_as_pass(self, task: Any, name: str | None, options: Mapping[str, Any]) -> str:
         """Checks that a task can run on a schedule, and returns its name."""
+        if hasattr(task, CHUNKING):
+            raise SettingsError(
+                f"Chunk task {task.name!r} cannot have a schedule, because nothing provides its item. "
+                "Schedule another task that enqueues the items."
+            )
         if self._registry.find(task) is None:
             raise SettingsError(
                 f"Task {task.name!r} belongs to another app or blueprint, so this one cannot schedule it. "

@@ -97,14 +97,14 @@ def _inspected(name: str, function: Callable[..., Any], given: Any) -> Signature
     return Signature(inspect.iscoroutinefunction(inner), *_codec_of(name, result_type, trusts=True))
 
 
-def result_decoder(function: Callable[..., Any]) -> Decode:
-    """Returns the decoder for what a task returns.
+def result_decoder(function: Callable[..., Any], *, part: Callable[[Any], Any] = lambda whole: whole) -> Decode:
+    """Returns the decoder for what a task returns. `part` selects the type of one job's result from the return type.
 
     An annotation that msgspec does not support, such as a discriminated union, counts as none. JSON values that the
     task has returned for it stay JSON values.
     """
     try:
-        result_type = _return_type("", _innermost(function))
+        result_type = part(_return_type("", _innermost(function)))
         if all(map(msgspec_accepts, annotations.members(result_type))):
             return _cached_codec(result_type, True)[0]
     except Exception:

@@ -44,7 +44,7 @@ def check_outermost(name: str, handler: Callable[..., Any]) -> None:
 def _function_of(value: Any, handler: Callable[..., Any]) -> object:
     """Returns the registered function if the value is the task's object, and any other value unchanged."""
     # `isinstance` would evaluate lazy objects.
-    if issubclass(type(value), Task) and getattr(value, HANDLER) is handler:
+    if issubclass(type(value), Task) and value._handler is handler:
         return handler
     if hasattr(handler, FRAMEWORK_TASK) and type(value) is type(getattr(handler, FRAMEWORK_TASK)):
         return value.func

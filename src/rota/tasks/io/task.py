@@ -84,6 +84,7 @@ class Task[**P, R]:
         if inspect.isfunction(function):
             vars(self).update({key: getattr(function, key) for key in ("__code__", "__defaults__", "__kwdefaults__")})
         setattr(self, HANDLER, call)
+        self._handler = call
         self._direct = Handler(KindSettings(name), call, call, self._is_async, msgspec.json.decode)
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
@@ -199,7 +200,13 @@ class TaskDecorator(Protocol):
         ...
 
 
-def declare[**P, T](app: Any, function: Callable[P, T], *, name: object, options: Mapping[str, Any]) -> Task[P, T]:
+type MakeTask = Callable[..., Task[..., Any]]
+"""Takes the arguments of `Task`."""
+
+
+def declare(
+    app: Any, function: Callable[..., Any], *, name: object, options: Mapping[str, Any], make: MakeTask
+) -> Task[..., Any]:
     """Creates a task, and registers its handler with `app.job`."""
     if not callable(function) or not isinstance(name, str | None):
         wrong = name if callable(function) else function
@@ -208,8 +215,8 @@ def declare[**P, T](app: Any, function: Callable[P, T], *, name: object, options
     if not name:
         raise SettingsError(f"A {type(function).__name__} has no name of its own: use app.task(function, name=…).")
     check_names(options, known=KindOptions, where=f"Task {name!r}", error=SettingsError)
-    task = Task(function, name=str(name), app=app)
-    app.job(task.name, payload=task._arguments, **options)(getattr(task, HANDLER))
+    task = make(function, name=str(name), app=app)
+    app.job(task.name, payload=task._arguments, **options)(task._handler)
     introduce(task, app._registry)
     return task
 
@@ -219,7 +226,7 @@ def introduce(task: Task[..., Any], registry: Registry) -> None:
     registry.mark(task.function, task.name)
     registry.result_decoders[task.name] = functools.partial(_result_of, task)
     # A registry recognizes the task by the attributes of its handler.
-    vars(task).update(vars(getattr(task, HANDLER)))
+    vars(task).update(vars(task._handler))
     for method in _ENQUEUE_METHODS:
         # The task has copied the attributes of its function, which may be those of `explain_enqueue`.
         vars(task).pop(method, None)

@@ -32,6 +32,10 @@ AROUND = "__rota_around__"
 """The function attribute in which a framework adapter puts a wrapper for each call: `around(call, is_async=…)`."""
 IS_TASK = "__rota_is_task__"
 """The function attribute that marks the handler of a task, which is not expected to report progress."""
+CHUNKING = "__rota_chunking__"
+"""The function attribute with the `Chunking` that a chunk task's decorator was given."""
+CHUNK_HANDLER = "chunk__rota_handler__"
+"""The attribute of a task's handler with the handler that wraps it for a chunk task."""
 FRAMEWORK_TASK = "__rota_framework_task__"
 """The function attribute with the task of Django that a handler runs. That has its function in `func`."""
 CANNOT_REPORT = "__rota_cannot_report__"
@@ -56,7 +60,8 @@ class Handler:
     Attributes:
         kind: The kind's settings.
         function: The application's function.
-        call: Takes `(ctx, payload)`, and calls the function with as many of them as it accepts.
+        call: Takes `(ctx, payload)`, and calls the function with as many of them as it accepts. For a chunk task, it
+            takes a list of payloads.
         is_async: Whether `call` returns a coroutine.
         decode: Converts stored JSON text to the function's payload type, or raises PayloadError.
         in_child: Whether all jobs of the kind run in child processes.
