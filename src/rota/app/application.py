@@ -10,7 +10,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppres
 from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import cached_property, wraps
+from functools import cached_property, partial, wraps
 from typing import Any, Concatenate, Self, Unpack, cast, overload
 from uuid import UUID, uuid4
 
@@ -25,7 +25,7 @@ from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.client.io import joining
 from rota.queue.conditions import checked_hold
-from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, NewJob, State
+from rota.queue.job import ENDED, BatchStatus, Dedupe, Enqueued, EnqueuedBatch, JobRow, NewJob, State
 from rota.queue.new_job import (
     NO_TENANT,
     JobOptions,
@@ -64,7 +64,7 @@ lazy from rota.io.without_loop import without_loop
 lazy from rota.objects.io.client import Objects, SyncObjects
 lazy from rota.queue.arguments.signals import encode_message, encode_signal, no_holder
 lazy from rota.queue.arguments.wakes import checked_sleep_name
-lazy from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl
+lazy from rota.queue.client.io.backend import Backend, DatabaseBackend, JobControl, check_no_running_loop
 lazy from rota.queue.client.io.batches import Batch
 lazy from rota.queue.client.io.callers_database import CallersDatabase
 lazy from rota.queue.client.io.database_client import DatabaseClient
@@ -73,6 +73,7 @@ lazy from rota.queue.client.io.named_backend import NamedBackend
 lazy from rota.queue.client.io.results import not_found
 lazy from rota.queue.client.io.routing import Router
 lazy from rota.queue.client.io.streams import NextItems, read_stream, read_stream_sync
+lazy from rota.queue.client.io.watching import NextChange, watch, watch_sync
 lazy from rota.queue.io.batch_results import read_results
 lazy from rota.queue.io.statements import queue_statements
 lazy from rota.queue.io.store import Store
@@ -80,7 +81,7 @@ lazy from rota.queue.key_sharing import id_for_tenant, other_task_problem, own_r
 lazy from rota.queue.monitor.io.queries import MonitorQueries
 lazy from rota.queue.monitor.io.recorder import StatsRecorder
 lazy from rota.queue.monitor.overview import Viewer
-lazy from rota.queue.monitor.waits import is_deferred
+lazy from rota.queue.monitor.waits import Waiting, is_deferred
 lazy from rota.queue.pause import Pause, PauseScope
 lazy from rota.queue.pause import check as check_pause
 lazy from rota.queue.status import JobStatus, StepStatus, status_of, step_status_of
@@ -969,10 +970,37 @@ class App(Declarations):
             raise not_found(job_id)
         (row,) = rows
         waiting.polled(job_id, ended=row.state in ENDED)
+        return self._status_of(job, row, await backend.waits(job_id) if is_deferred(row) else ())
+
+    def _status_of(self, job: UUID | str | Enqueued, row: JobRow, waits: Sequence[Waiting]) -> JobStatus:
         result = self._registry.result_in_status(row)
         if row.state is State.DONE:
             result = own_result(job, row.kind, result)
-        return status_of(row, result=result, waits=await backend.waits(job_id) if is_deferred(row) else ())
+        return status_of(row, result=result, waits=waits)
+
+    def watch(self, job: UUID | str | Enqueued) -> AsyncIterator[JobStatus]:
+        """Follows a job until it ends: `async for status in app.watch(job)`.
+
+        It yields the current status, and another whenever the state or the progress has changed. The last one is that
+        of the ended job, whether or not it has succeeded. Changes in quick succession, or while the loop's body runs,
+        arrive as one. All watchers of an event loop share one polling query, which outlasts an outage of the database.
+
+        Args:
+            job: The job's ID, also as a string, or the value that `enqueue` returned. If you enqueued the job on your
+                own connection, commit first.
+
+        Raises:
+            JobNotFound: No job has this ID, or the job has been deleted.
+            RotaError: The caller's Django transaction has added or changed the job, or has sent it something.
+            DatabaseError: The database cannot be used.
+        """
+        job_id = job_id_of(job)
+
+        async def opening() -> NextChange:
+            await self._check_wait(job_id)
+            return await self._backend.watch(job_id)
+
+        return watch(opening, partial(self._status_of, job))
 
     @joining.reads
     async def steps(self, job: UUID | str | Enqueued) -> list[StepStatus]:
@@ -1373,3 +1401,22 @@ class SyncApp:
         if isinstance(job, Enqueued) and job._task is not None:
             self._app._backend.wait_for(lambda: self._app._check_task(job))
         return read_stream_sync(self._app._backend.stream_sync(job_id), offset)
+
+    def watch(self, job: UUID | str | Enqueued) -> Iterator[JobStatus]:
+        """Follows a job until it ends, and blocks while it waits for a change. See `App.watch`.
+
+        Raises:
+            RotaError: An event loop is running in this thread, and the call would block it. The errors of
+                `App.watch` apply too.
+        """
+        app, job_id = self._app, job_id_of(job)
+        if not app._is_in_memory:
+            check_no_running_loop("async for status in app.watch(…)")
+        app._check_wait_sync(job_id)
+        backend = app._backend
+
+        async def opening() -> NextChange:
+            return await backend.watch(job_id)
+
+        next_change = backend.wait_for(opening)
+        return watch_sync(lambda seen: backend.wait_for(partial(next_change, seen)), partial(app._status_of, job))

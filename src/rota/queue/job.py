@@ -218,7 +218,7 @@ def throttle_key(key: str, *, window_s: Duration) -> Dedupe:
     return Dedupe(key, Scope.THROTTLE, window_s=to_seconds(window_s))
 
 
-class NewJob(Struct, frozen=True, gc=False):
+class NewJob[ResultT = Any](Struct, frozen=True, gc=False):
     """A validated job that has not been enqueued yet. Create one with `App.new`.
 
     Attributes:

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.losses import Unrestored
+lazy from rota.queue.record_schema import record_schema
 
 
 class Record(Struct, frozen=True):
@@ -31,4 +32,9 @@ class Record(Struct, frozen=True):
     def __get_pydantic_core_schema__(cls, _source: Any, _handler: Any) -> dict[str, Any]:
         """Lets a route name the class as its return type."""
         as_json = {"type": "function-plain", "function": dict}
-        return {"type": "any", "serialization": as_json}
+        return {"type": "any", "serialization": as_json, "ref": f"rota.{cls.__name__}:{id(cls)}"}
+
+    @classmethod
+    def __get_pydantic_json_schema__(cls, _core_schema: Any, _handler: Any) -> dict[str, Any]:
+        """Describes the route's response in the OpenAPI document."""
+        return record_schema(cls)

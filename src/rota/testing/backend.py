@@ -20,6 +20,7 @@ from rota.queue.client.io.backend import JobControl
 from rota.queue.client.io.recorded_calls import perform, perform_sync
 from rota.queue.client.io.results import Decode, as_json, not_found, result_of
 from rota.queue.client.io.streams import NextItems
+from rota.queue.client.io.watching import Change, NextChange
 from rota.queue.history.tries import Try
 from rota.queue.io.batch_results import calling_job
 from rota.queue.job import (
@@ -37,7 +38,7 @@ from rota.queue.job import (
 )
 from rota.queue.memory.handover import StandbyEnqueue
 from rota.queue.memory.store import MemoryStore
-from rota.queue.monitor.waits import Waiting, describe_waits
+from rota.queue.monitor.waits import Waiting, describe_waits, is_deferred
 from rota.queue.pause import Pause, PauseScope
 from rota.queue.recorded_calls import RecordedCall, Reply, Request
 from rota.queue.schedules import ScheduleRequest, ScheduleRow
@@ -117,6 +118,20 @@ class MemoryBackend:
         if not page.items and not page.ended:
             self.result_sync(job_id, timeout_s=0)
         return page.items
+
+    async def watch(self, job_id: JobId) -> NextChange:
+        """Returns a function that reads a job's next change. If an open job has none, it raises like `result`."""
+
+        async def next_change(seen: str) -> Change:
+            if not (rows := self._store.show(job_id)):
+                raise not_found(job_id)
+            (row,) = rows
+            version = f"{row.state}:{row.lease_epoch}:{row.progress}"
+            if version == seen:
+                self.result_sync(job_id, timeout_s=0)
+            return Change(version, row, await self.waits(job_id) if is_deferred(row) else ())
+
+        return next_change
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Returns the result of an ended job. Raises ResultTimeout for an open job, which cannot end while we wait."""

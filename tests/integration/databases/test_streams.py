@@ -1,4 +1,4 @@
-"""A reader finds the stream of a job in any of several databases."""
+"""A reader finds the stream and the status of a job in any of several databases."""
 
 import asyncio
 
@@ -18,5 +18,8 @@ async def test_a_reader_finds_the_database_of_its_job(dsns):
             await store.streams.append([Append(claimed.lease, 1, [Emitted(f'"{name}"')])])
             with pytest.raises(rota.JobNotFound):
                 await anext(app.on(other).stream(job))
+            with pytest.raises(rota.JobNotFound):
+                await anext(app.on(other).watch(job))
+            assert await anext(app.watch(job)) == await anext(app.on(name).watch(job))
             assert (await anext(app.stream(job))).value == name
             assert (await asyncio.to_thread(lambda job=job: next(app.sync.stream(job)))).value == name

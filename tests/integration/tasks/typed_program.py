@@ -173,3 +173,19 @@ async def options(ctx: rota.Context) -> None:
     ctx.workspace(mode="StreamCopy")  # rejected
     async with app.batch() as batch:
         batch.add("mail", priorty=1)  # rejected
+
+
+async def unions_and_joins(ctx: rota.Context) -> None:
+    assert_type(await ctx.wait("either", type=Size | str), Size | str)
+    assert_type(await ctx.wait("word", timeout_s=5, type=Literal["yes", "no"]), Literal["yes", "no"] | None)
+    assert_type(await ctx.receive("turn", "chat", type=list[Size] | None), list[Size] | None)
+    assert_type(await ctx.step("maybe", fetch_size, "a.png", type=Size | None), Size | None)
+    assert_type(ctx.wait_sync("either", type=Size | str), Size | str)
+    children = [await ctx.spawn(path, measure.new(path)) for path in ("a.png", "b.png")]
+    assert_type(await ctx.join("sizes", children), list[Size])
+    assert_type(await ctx.join("all", children, check=False), list[Size | rota.JobFailed | rota.JobCancelled])
+    assert_type(await ctx.join("ids", [child.id for child in children], type=int | str), list[int | str])
+    assert_type(ctx.join_sync("mails", [ctx.spawn_sync("mail", send_email.new(7))]), list[str])
+    await app.enqueue_many([measure.new("a.png"), send_email.new(7)])
+    async for status in app.watch(children[0]):
+        assert_type(status, rota.JobStatus)

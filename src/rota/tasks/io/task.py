@@ -151,7 +151,11 @@ class Task[**P, R]:
         name = options.pop("database", None)
         return self._app if name is None else self._app.on(name), options
 
-    def new(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
+    @overload
+    def new[T](self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> NewJob[T]: ...
+    @overload
+    def new(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob[R]: ...
+    def new(self, /, *args: Any, **kwargs: Any) -> NewJob:
         """Builds and validates a job without enqueueing it, for `enqueue_many`, batches and `ctx.enqueue`.
 
         Raises:

@@ -30,6 +30,7 @@ lazy from rota.io.postgres.error_classes import is_data_error, is_denied
 lazy from rota.queue.client.io import adapters, batches, bulk, recorded_calls, savepoints, steps
 lazy from rota.queue.client.io.single import statement_for
 lazy from rota.queue.client.io.streams import NextItems, StreamReaders
+lazy from rota.queue.client.io.watching import Change, NextChange, Watchers
 lazy from rota.queue.io.schedules import schedule_rows, schedule_statement
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.io.queries import MonitorQueries
@@ -147,6 +148,10 @@ class Backend(Protocol):
         """The synchronous version of `stream`."""
         ...
 
+    def watch(self, job_id: JobId) -> Awaitable[NextChange]:
+        """Returns the function that waits for a job's next change."""
+        ...
+
     def result(self, job_id: JobId, *, timeout_s: float | None) -> Awaitable[Any]:
         """Waits for a job to end and returns its result."""
         ...
@@ -251,6 +256,7 @@ class DatabaseBackend:
         self._schema = schema
         self._results = LoopLocal(lambda: Results(self._fetch_results, decode))
         self._streams = LoopLocal(lambda: StreamReaders(self._fetch_pages, target()))
+        self._watchers = LoopLocal(lambda: Watchers(self._database))
         self._bursts = LoopLocal(Bursts)
         self._may_insert = True
         """False once the role has lacked a privilege. It may still be allowed to call the SQL function."""
@@ -261,8 +267,9 @@ class DatabaseBackend:
         await migrate.require_current(self._target())
 
     async def stop(self) -> None:
-        """Fails all pending `result` and `stream` calls, because the program is stopping."""
+        """Fails all pending `result`, `stream` and `watch` calls, because the program is stopping."""
         await self._streams.stop()
+        await self._watchers.stop()
         await self._results.stop()
 
     async def asked(self) -> Store:
@@ -307,6 +314,16 @@ class DatabaseBackend:
 
     async def _fetch_pages(self, starts: Sequence[tuple[JobId, int]]) -> list[StreamPage | None]:
         return await (await self.asked()).streams.pages(starts)
+
+    async def watch(self, job_id: JobId) -> NextChange:
+        """Returns the function that waits for a job's next change, on any event loop."""
+        # As in `result`, only an outage that begins later is waited out.
+        await self._database()
+
+        async def next_change(seen: str) -> Change:
+            return await self._watchers.get().next_change(job_id, seen)
+
+        return next_change
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job to end. All pending calls on one event loop share one query."""

@@ -1,29 +1,20 @@
-"""Waits for the results of jobs. All pending waits share one query.
+"""Waits for the results of jobs. All pending waits share one query."""
 
-The query is polled, with backoff while no job ends. A NOTIFY for each completion would slow down every job, including
-those that nobody waits for.
-"""
-
-import asyncio
-import contextlib
-from collections.abc import Awaitable, Callable, Iterable
-from itertools import batched
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Final
 
 import msgspec
 
-from rota.errors import DatabaseAway, JobCancelled, JobFailed, JobNotFound, ResultTimeout
+from rota.errors import JobCancelled, JobFailed, JobNotFound, ResultTimeout
 from rota.formats.hints import ROTA
 from rota.io import timeouts, waiting
 from rota.model.ids import JobId
+from rota.queue.client.io.poller import Poller
 from rota.queue.job import ENDED, Answer, State
 
 PAUSE_MIN_S: Final = 0.02
 """The first polling interval. It grows, because a job that has already taken long is likely to take longer."""
 PAUSE_MAX_S: Final = 1.0
-PAUSE_GROWTH: Final = 1.5
-QUERY_JOBS_MAX: Final = 1000
-"""The most jobs in one query."""
 
 Fetch = Callable[[Iterable[JobId]], Awaitable[dict[JobId, Answer]]]
 Decode = Callable[[str, str], Any]
@@ -46,10 +37,7 @@ class Results:
     def __init__(self, fetch: Fetch, decode: Decode = as_json) -> None:
         self._decode = decode
         self._fetch = fetch
-        self._waiters: dict[JobId, asyncio.Future[Answer | None]] = {}
-        self._waiter_counts: dict[JobId, int] = {}
-        self._poller: asyncio.Task[None] | None = None
-        self._new_waiter = asyncio.Event()
+        self._poller = Poller(self._ended, pause_min_s=PAUSE_MIN_S, pause_max_s=PAUSE_MAX_S)
 
     async def wait(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits until the job has ended, and returns its result or None. With a timeout of 0, it checks only once.
@@ -69,83 +57,22 @@ class Results:
             if ended:
                 return result_of(job_id, answer, self._decode)
             raise _timeout(job_id, 0)
-        future = self._waiters.get(job_id)
-        if future is None:
-            future = self._waiters[job_id] = asyncio.get_running_loop().create_future()
-        self._waiter_counts[job_id] = self._waiter_counts.get(job_id, 0) + 1
-        self._new_waiter.set()
-        if self._poller is None or self._poller.done():
-            self._poller = asyncio.create_task(self._poll())
         try:
             async with timeouts.timeout(timeout_s):
                 with waiting.blocked(job_id, has_timeout=timeout_s is not None):
-                    answer = await asyncio.shield(future)
+                    answer = await self._poller.wait(job_id)
         except TimeoutError:
             raise _timeout(job_id, timeout_s or 0) from None
-        finally:
-            self._waiter_counts[job_id] -= 1
-            if not self._waiter_counts[job_id]:
-                del self._waiter_counts[job_id]
-                if self._waiters.get(job_id) is future:
-                    del self._waiters[job_id]
         return result_of(job_id, answer, self._decode)
 
     async def stop(self) -> None:
         """Stops polling, and fails the pending waits with `DatabaseAway`."""
-        poller, self._poller = self._poller, None
-        if poller is not None:
-            poller.cancel()
-            with contextlib.suppress(asyncio.CancelledError):
-                await poller
-        self._fail(DatabaseAway("The program is stopping."))
+        await self._poller.stop()
 
-    async def _poll(self) -> None:
-        pause_s = PAUSE_MIN_S
-        try:
-            while self._waiters:
-                if self._new_waiter.is_set():
-                    # A new waiter's job may end soon, so reset the backoff.
-                    self._new_waiter.clear()
-                    pause_s = PAUSE_MIN_S
-                await self._poll_once()
-                if self._waiters:
-                    await self._pause(pause_s)
-                    pause_s = min(PAUSE_MAX_S, pause_s * PAUSE_GROWTH)
-        except Exception as error:
-            self._fail(error)
-
-    async def _pause(self, pause_s: float) -> None:
-        """Sleeps until the next poll. A new waiter cuts it short, but not below the minimum, so bursts share
-        queries.
-        """
-        await asyncio.sleep(PAUSE_MIN_S)
-        await timeouts.is_set_within(self._new_waiter, pause_s - PAUSE_MIN_S)
-
-    async def _poll_once(self) -> None:
-        wanted = list(self._waiters)
-        for part in batched(wanted, QUERY_JOBS_MAX, strict=False):
-            try:
-                found = await self._fetch(part)
-            except DatabaseAway:
-                # The database may be back before the timeout.
-                continue
-            for job_id in part:
-                answer = found.get(job_id)
-                if answer is None or answer.state in ENDED:
-                    self._resolve(job_id, answer)
-
-    def _resolve(self, job_id: JobId, answer: Answer | None) -> None:
-        future = self._waiters.pop(job_id, None)
-        if future is not None and not future.done():
-            future.set_result(answer)
-
-    def _fail(self, error: Exception) -> None:
-        waiters, self._waiters = self._waiters, {}
-        for future in waiters.values():
-            if not future.done():
-                future.set_exception(error)
-                # Mark the exception as retrieved, so that asyncio does not log it if the waiter has left.
-                future.exception()
+    async def _ended(self, ids: Sequence[JobId]) -> dict[JobId, Answer | None]:
+        found = await self._fetch(ids)
+        answers = {job_id: found.get(job_id) for job_id in ids}
+        return {job_id: answer for job_id, answer in answers.items() if answer is None or answer.state in ENDED}
 
 
 def _timeout(job_id: JobId, timeout_s: float) -> ResultTimeout:

@@ -27,6 +27,7 @@ lazy from rota.io import sync_bridge
 lazy from rota.queue.client.io import adapters
 lazy from rota.queue.client.io.named_backend import NamedBackend
 lazy from rota.queue.client.io.streams import NextItems
+lazy from rota.queue.client.io.watching import NextChange
 lazy from rota.queue.io.store import Store
 lazy from rota.queue.monitor.waits import Waiting
 lazy from rota.queue.recorded_calls import Emit, RecordedCall, Reply, Request, Send
@@ -327,6 +328,10 @@ class Router:
         """The synchronous version of `stream`."""
         check_no_running_loop(READ_STREAM)
         return self.wait_for(lambda: self.with_job(job_id)).stream_sync(job_id)
+
+    async def watch(self, job_id: JobId) -> NextChange:
+        """Returns the function that waits for the next change of a job in any database."""
+        return await (await self.with_job(job_id)).watch(job_id)
 
     async def result(self, job_id: JobId, *, timeout_s: float | None) -> Any:
         """Waits for a job in any database to end."""

@@ -20,7 +20,8 @@ from rota.io.cancellation import cancel_and_wait
 from rota.io.postgres.database import Target
 from rota.io.postgres.listener import Listener
 from rota.model.ids import JobId
-from rota.queue.client.io.results import PAUSE_GROWTH, PAUSE_MAX_S, PAUSE_MIN_S, not_found
+from rota.queue.client.io.poller import PAUSE_GROWTH
+from rota.queue.client.io.results import PAUSE_MAX_S, PAUSE_MIN_S, not_found
 from rota.queue.streams import StoredItem, StreamItem, StreamPage
 
 QUERY_PAGES_MAX: Final = 100

@@ -34,6 +34,10 @@ async def first_item(job):
     return await anext(app.stream(job))
 
 
+async def first_status(job):
+    return await anext(app.watch(job))
+
+
 def parent():
     with rolled_back():
         note.enqueue()
@@ -166,6 +170,8 @@ class Atomic(unittest.TestCase):
             lambda job: async_to_sync(app.result)(job, timeout_s=30),
             lambda job: next(app.sync.stream(job)),
             async_to_sync(first_item),
+            lambda job: next(app.sync.watch(job)),
+            async_to_sync(first_status),
         )
         old = note.using(delay_s=3600).enqueue()
         changes = (

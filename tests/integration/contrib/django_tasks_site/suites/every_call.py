@@ -74,7 +74,7 @@ READS = {
     "webhooks.body": lambda call, given: call(given.delivery),
     "webhooks.tries": lambda call, given: call(given.target),
 }
-WAITS = {"result", "stream"}
+WAITS = {"result", "stream", "watch"}
 """The suite `atomic` tests these."""
 WITHOUT_STATEMENTS = {"run", "start", "stop"}
 

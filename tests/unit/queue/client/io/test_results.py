@@ -8,6 +8,7 @@ import pytest
 
 import rota
 from rota.model.ids import JobId
+from rota.queue.client.io import poller
 from rota.queue.client.io import results as results_module
 from rota.queue.client.io.results import Results
 from rota.queue.job import Answer, State
@@ -54,11 +55,11 @@ async def test_all_waits_share_one_query() -> None:
     assert store.queries[-1] == {ONE, TWO}
     store.states[ONE] = Answer(State.DONE, '{"n": [1, null]}', None)
     assert await waits[0] == await waits[1] == {"n": [1, None]}
-    assert len(results._waiters) == 1
+    assert len(results._poller._waiters) == 1
     store.states[TWO] = Answer(State.EXPIRED, None, "too late")
     with pytest.raises(rota.JobFailed, match="expired: too late"):
         await waits[2]
-    assert len(results._waiters) == 0
+    assert len(results._poller._waiters) == 0
     count = len(store.queries)
     await asyncio.sleep(0)
     await asyncio.sleep(0)
@@ -86,7 +87,7 @@ async def test_cancelled_wait_leaves_no_waiter() -> None:
     wait.cancel()
     with pytest.raises(asyncio.CancelledError):
         await wait
-    assert len(results._waiters) == 0
+    assert len(results._poller._waiters) == 0
     await results.stop()
     await results.stop()
 
@@ -102,8 +103,9 @@ async def test_stop_fails_pending_waits() -> None:
 
 
 async def test_new_waiter_resets_the_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name, value in {"PAUSE_MIN_S": 0.001, "PAUSE_GROWTH": 1e9, "PAUSE_MAX_S": 3600}.items():
+    for name, value in {"PAUSE_MIN_S": 0.001, "PAUSE_MAX_S": 3600}.items():
         monkeypatch.setattr(results_module, name, value)
+    monkeypatch.setattr(poller, "PAUSE_GROWTH", 1e9)
     store = FakeStore()
     results = Results(store)
     long = asyncio.create_task(results.wait(ONE, timeout_s=None))
@@ -111,3 +113,21 @@ async def test_new_waiter_resets_the_backoff(monkeypatch: pytest.MonkeyPatch) ->
     store.states = {ONE: Answer(State.DONE, "1", None), TWO: Answer(State.DONE, "2", None)}
     assert await results.wait(TWO, timeout_s=10) == 2
     assert await long == 1
+
+
+async def test_a_waiter_gets_no_answer_from_a_query_that_began_before_its_call() -> None:
+    began, may_end = asyncio.Event(), asyncio.Event()
+    numbers = iter(range(10))
+
+    async def fetch(keys):
+        began.set()
+        await may_end.wait()
+        return dict.fromkeys(keys, next(numbers))
+
+    shared = poller.Poller(fetch, pause_min_s=0, pause_max_s=0)
+    early = asyncio.create_task(shared.wait(ONE))
+    await began.wait()
+    late = asyncio.create_task(shared.wait(ONE))
+    await asyncio.sleep(0)
+    may_end.set()
+    assert (await early, await late) == (0, 1)

@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import AbstractContextManager, suppress
 from datetime import datetime
 from functools import partial
-from typing import Any, Final, Unpack, cast, overload
+from typing import Any, Final, Literal, TypeForm, Unpack, cast, overload
 from uuid import UUID
 
-from rota.errors import LeaseLost, StepError
+from rota.errors import JobCancelled, JobFailed, LeaseLost, StepError
 from rota.formats.durations import Duration
 from rota.queue.job import ClaimedJob, Enqueued, NewJob
 from rota.queue.new_job import JobOptions
@@ -65,7 +65,7 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        type: type[T],
+        type: TypeForm[T],
         **options: Unpack[StepOptions],
     ) -> Coroutine[Any, Any, T]: ...
     @overload
@@ -151,13 +151,13 @@ class StepCalls:
 
     @overload
     def wait[T](
-        self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None
+        self, name: str, *, timeout_s: None = None, type: TypeForm[T], default: Any = None
     ) -> Coroutine[Any, Any, T]: ...
     @overload
-    def wait[T](self, name: str, *, timeout_s: Duration | None, type: type[T]) -> Coroutine[Any, Any, T | None]: ...
+    def wait[T](self, name: str, *, timeout_s: Duration | None, type: TypeForm[T]) -> Coroutine[Any, Any, T | None]: ...
     @overload
     def wait[T, DefaultT](
-        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
+        self, name: str, *, timeout_s: Duration | None, type: TypeForm[T], default: DefaultT
     ) -> Coroutine[Any, Any, T | DefaultT]: ...
     @overload
     def wait(
@@ -188,15 +188,15 @@ class StepCalls:
 
     @overload
     def receive[T](
-        self, name: str, topic: str, *, timeout_s: None = None, type: type[T], default: Any = None
+        self, name: str, topic: str, *, timeout_s: None = None, type: TypeForm[T], default: Any = None
     ) -> Coroutine[Any, Any, T]: ...
     @overload
     def receive[T](
-        self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T]
+        self, name: str, topic: str, *, timeout_s: Duration | None, type: TypeForm[T]
     ) -> Coroutine[Any, Any, T | None]: ...
     @overload
     def receive[T, DefaultT](
-        self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
+        self, name: str, topic: str, *, timeout_s: Duration | None, type: TypeForm[T], default: DefaultT
     ) -> Coroutine[Any, Any, T | DefaultT]: ...
     @overload
     def receive(
@@ -228,6 +228,14 @@ class StepCalls:
             name, lambda run, name, blocking: run.receive(name, topic, timeout_s, type, default, blocking=blocking)
         )
 
+    @overload
+    def spawn[T](
+        self, name: str, kind: NewJob[T], payload: None = None, **options: Unpack[JobOptions]
+    ) -> Coroutine[Any, Any, Enqueued[T]]: ...
+    @overload
+    def spawn[PayloadT](
+        self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
+    ) -> Coroutine[Any, Any, Enqueued]: ...
     def spawn[PayloadT](
         self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
     ) -> Coroutine[Any, Any, Enqueued]:
@@ -251,6 +259,44 @@ class StepCalls:
         adding = self._adding_child(kind, payload, options)
         return self._call_step(name, lambda run, name, blocking: run.spawn(name, kind, adding, blocking=blocking))
 
+    @overload
+    def join[T](
+        self,
+        name: str,
+        jobs: Iterable[Enqueued[T]],
+        *,
+        check: Literal[True] | None = None,
+        timeout_s: Duration | None = None,
+        type: None = None,
+    ) -> Coroutine[Any, Any, list[T]]: ...
+    @overload
+    def join[T](
+        self,
+        name: str,
+        jobs: Iterable[Enqueued[T]],
+        *,
+        check: bool | None,
+        timeout_s: Duration | None = None,
+        type: None = None,
+    ) -> Coroutine[Any, Any, list[T | JobFailed | JobCancelled]]: ...
+    @overload
+    def join[T](
+        self,
+        name: str,
+        jobs: Jobs,
+        *,
+        check: Literal[True] | None = None,
+        timeout_s: Duration | None = None,
+        type: TypeForm[T],
+    ) -> Coroutine[Any, Any, list[T]]: ...
+    @overload
+    def join[T](
+        self, name: str, jobs: Jobs, *, check: bool | None, timeout_s: Duration | None = None, type: TypeForm[T]
+    ) -> Coroutine[Any, Any, list[T | JobFailed | JobCancelled]]: ...
+    @overload
+    def join(
+        self, name: str, jobs: Jobs, *, check: bool | None = None, timeout_s: Duration | None = None, type: Any = None
+    ) -> Coroutine[Any, Any, list[Any]]: ...
     def join(
         self, name: str, jobs: Jobs, *, check: bool | None = None, timeout_s: Duration | None = None, type: Any = None
     ) -> Coroutine[Any, Any, list[Any]]:
@@ -366,7 +412,7 @@ class StepCalls:
         function: Callable[[Unpack[Ts]], Any],
         /,
         *args: Unpack[Ts],
-        type: type[T],
+        type: TypeForm[T],
         **options: Unpack[StepOptions],
     ) -> T: ...
     @overload
@@ -398,12 +444,12 @@ class StepCalls:
         _ = self.sleep(name, duration)
 
     @overload
-    def wait_sync[T](self, name: str, *, timeout_s: None = None, type: type[T], default: Any = None) -> T: ...
+    def wait_sync[T](self, name: str, *, timeout_s: None = None, type: TypeForm[T], default: Any = None) -> T: ...
     @overload
-    def wait_sync[T](self, name: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
+    def wait_sync[T](self, name: str, *, timeout_s: Duration | None, type: TypeForm[T]) -> T | None: ...
     @overload
     def wait_sync[T, DefaultT](
-        self, name: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
+        self, name: str, *, timeout_s: Duration | None, type: TypeForm[T], default: DefaultT
     ) -> T | DefaultT: ...
     @overload
     def wait_sync(
@@ -416,13 +462,13 @@ class StepCalls:
 
     @overload
     def receive_sync[T](
-        self, name: str, topic: str, *, timeout_s: None = None, type: type[T], default: Any = None
+        self, name: str, topic: str, *, timeout_s: None = None, type: TypeForm[T], default: Any = None
     ) -> T: ...
     @overload
-    def receive_sync[T](self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T]) -> T | None: ...
+    def receive_sync[T](self, name: str, topic: str, *, timeout_s: Duration | None, type: TypeForm[T]) -> T | None: ...
     @overload
     def receive_sync[T, DefaultT](
-        self, name: str, topic: str, *, timeout_s: Duration | None, type: type[T], default: DefaultT
+        self, name: str, topic: str, *, timeout_s: Duration | None, type: TypeForm[T], default: DefaultT
     ) -> T | DefaultT: ...
     @overload
     def receive_sync(
@@ -435,6 +481,14 @@ class StepCalls:
         self._check_may_block(name, "receive")
         return self.receive(name, topic, timeout_s=timeout_s, type=type, default=default)
 
+    @overload
+    def spawn_sync[T](
+        self, name: str, kind: NewJob[T], payload: None = None, **options: Unpack[JobOptions]
+    ) -> Enqueued[T]: ...
+    @overload
+    def spawn_sync[PayloadT](
+        self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
+    ) -> Enqueued: ...
     def spawn_sync[PayloadT](
         self, name: str, kind: KindFor[PayloadT], payload: PayloadFor[PayloadT] = None, **options: Unpack[JobOptions]
     ) -> Enqueued:
@@ -442,6 +496,44 @@ class StepCalls:
         self._check_may_block(name, "spawn")
         return cast(Enqueued, self.spawn(name, kind, payload, **options))
 
+    @overload
+    def join_sync[T](
+        self,
+        name: str,
+        jobs: Iterable[Enqueued[T]],
+        *,
+        check: Literal[True] | None = None,
+        timeout_s: Duration | None = None,
+        type: None = None,
+    ) -> list[T]: ...
+    @overload
+    def join_sync[T](
+        self,
+        name: str,
+        jobs: Iterable[Enqueued[T]],
+        *,
+        check: bool | None,
+        timeout_s: Duration | None = None,
+        type: None = None,
+    ) -> list[T | JobFailed | JobCancelled]: ...
+    @overload
+    def join_sync[T](
+        self,
+        name: str,
+        jobs: Jobs,
+        *,
+        check: Literal[True] | None = None,
+        timeout_s: Duration | None = None,
+        type: TypeForm[T],
+    ) -> list[T]: ...
+    @overload
+    def join_sync[T](
+        self, name: str, jobs: Jobs, *, check: bool | None, timeout_s: Duration | None = None, type: TypeForm[T]
+    ) -> list[T | JobFailed | JobCancelled]: ...
+    @overload
+    def join_sync(
+        self, name: str, jobs: Jobs, *, check: bool | None = None, timeout_s: Duration | None = None, type: Any = None
+    ) -> list[Any]: ...
     def join_sync(
         self, name: str, jobs: Jobs, *, check: bool | None = None, timeout_s: Duration | None = None, type: Any = None
     ) -> list[Any]:
