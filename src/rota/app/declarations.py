@@ -7,12 +7,12 @@ handlers can be imported without any settings. This module opens no connections:
 import sys
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, cached_property, partial
 from math import inf
-from typing import Any, Final, Self, Unpack, overload
+from typing import Any, Concatenate, Final, Self, Unpack, overload
 from weakref import WeakValueDictionary
 
 from msgspec import structs
@@ -52,7 +52,7 @@ lazy from rota.queue.declarations.default_zone import check_default_zone
 lazy from rota.queue.pass_run import PassRun
 lazy from rota.queue.periodic import INTERVAL_S_MAX, Declared, Every, Schedule, checked_expiry, cron_schedule
 lazy from rota.queue.periodic import check as check_schedule
-lazy from rota.tasks.io.chunk_task import Async, ChunkTask, ChunkTaskDecorator, Entries, TakesList
+lazy from rota.tasks.io.chunk_task import ChunkTask, ChunkTaskDecorator
 lazy from rota.tasks.io.outer_decorators import check_outermost
 lazy from rota.tasks.io.task import MakeTask, Task, TaskDecorator, check_takes, declare, explain_enqueue
 lazy from rota.worker.claiming.budget import check_roles, default_limit
@@ -179,60 +179,16 @@ class TaskDecorators:
         return self._task(function, name, options, Task)
 
     @overload
-    def chunk_task[T](
+    def chunk_task[Item, **P, R](
         self,
-        function: TakesList[T, Async[None]],
+        function: Callable[Concatenate[list[Item], P], R],
         /,
         *,
         size: int = ...,
         wait_s: Duration = ...,
         name: str | None = None,
         **options: Unpack[KindOptions],
-    ) -> ChunkTask[T, None, Async[None]]: ...
-    @overload
-    def chunk_task[T, R](
-        self,
-        function: TakesList[T, Async[Entries[R]]],
-        /,
-        *,
-        size: int = ...,
-        wait_s: Duration = ...,
-        name: str | None = None,
-        **options: Unpack[KindOptions],
-    ) -> ChunkTask[T, R, Async[Sequence[R | Exception]]]: ...
-    @overload
-    def chunk_task[T](
-        self,
-        function: TakesList[T, None],
-        /,
-        *,
-        size: int = ...,
-        wait_s: Duration = ...,
-        name: str | None = None,
-        **options: Unpack[KindOptions],
-    ) -> ChunkTask[T, None, None]: ...
-    @overload
-    def chunk_task[T, R](
-        self,
-        function: TakesList[T, Entries[R]],
-        /,
-        *,
-        size: int = ...,
-        wait_s: Duration = ...,
-        name: str | None = None,
-        **options: Unpack[KindOptions],
-    ) -> ChunkTask[T, R, Sequence[R | Exception]]: ...
-    @overload
-    def chunk_task[T, Returned](
-        self,
-        function: TakesList[T, Returned],
-        /,
-        *,
-        size: int = ...,
-        wait_s: Duration = ...,
-        name: str | None = None,
-        **options: Unpack[KindOptions],
-    ) -> ChunkTask[T, Any, Returned]: ...
+    ) -> ChunkTask[Item, P, R]: ...
     @overload
     def chunk_task(
         self,

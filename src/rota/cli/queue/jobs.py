@@ -188,7 +188,9 @@ def show(  # noqa: PLR0917 - the options of a command
                 continue
             if number:
                 terminal.out.print()
-            _print_job(row, waits.get(row.id, ()), database=store.database.target.name)
+            _print_job(
+                row, waits.get(row.id, ()), database=store.database.target.name, chunk=await inspector.chunk(row)
+            )
             timeline.print_steps(row, steps)
             timeline.print_related(row, related)
             streams.print_tail(tail)
@@ -335,7 +337,7 @@ def _waiting_for(row: JobRow, waits: Sequence[Waiting]) -> str | None:
     return None
 
 
-def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -> None:
+def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None, chunk: str | None) -> None:
     # A fact whose value is None is not printed.
     expires_at = None if row.started_at else row.expires_at
     due = due_at(row) if row.state is State.QUEUED else None
@@ -363,6 +365,7 @@ def _print_job(row: JobRow, waits: Sequence[Waiting], *, database: str | None) -
             ("ended", _time(row.finished_at, row)),
             ("parent", _id_text(row.parent_id)),
             ("batch", _id_text(row.batch_id)),
+            ("chunk", chunk),
             ("worker", row.leased_by),
             ("lease until", _time(row.lease_until, row)),
             ("epoch", epoch),

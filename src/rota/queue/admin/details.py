@@ -89,6 +89,15 @@ class JobDetails:
         return None if text is None else StoredJson(text, complete=True)
 
 
+def describe_chunk(size: int | None, size_max: int | None) -> str | None:
+    """Describes the chunk in which a job runs, or else the limit on its next one. None means that it has neither."""
+    if size is not None:
+        return "runs alone" if size == 1 else f"one of {size:,} jobs that were claimed together"
+    if size_max is not None:
+        return "split off to run alone" if size_max == 1 else f"split to at most {size_max:,} jobs"
+    return None
+
+
 def progress_of(job: JobRow) -> tuple[float | None, str | None]:
     """Returns the fraction and the text that a job last reported."""
     try:

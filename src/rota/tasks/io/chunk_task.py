@@ -4,50 +4,57 @@ import functools
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Protocol, overload
 
+from rota.queue.job import Enqueued
 from rota.tasks.io.task import Task
 from rota.worker.handlers.chunk_items import entry_type
 from rota.worker.handlers.chunk_options import checked_chunking
 from rota.worker.handlers.handler import CHUNKING, PAYLOAD_TYPE
 from rota.worker.io.execution.chunk_handler import chunk_handler
+lazy from rota.queue.outcomes import HandlerOutcome
 lazy from rota.steps.results import result_decoder
 
-type TakesList[Item, Returned] = Callable[Concatenate[list[Item], ...], Returned]
-type Async[Returned] = Coroutine[Any, Any, Returned]
-type Entries[Result] = Sequence[Result | BaseException]
+type _MaybeAsync[T] = T | Coroutine[Any, Any, T]
+# pyright leaves a class out of `T` only if it is named here, and not for its base class.
+type _Entries[T] = _MaybeAsync[Sequence[T | HandlerOutcome | Exception | BaseException]]
 
 
-class ChunkTask[Item, Result, Returned](Task[[Item], Result]):
-    """A task whose jobs have an `Item` and a `Result` each, and whose function returns `Returned` for many."""
+class ChunkTask[Item, **P, R](Task[[Item], Any]):
+    """A task whose jobs have one `Item` each. Its function takes a list of them and `P`, and returns `R`."""
 
-    def __init__(self, function: Callable[..., Any], *, name: str, app: Any, size: object, wait_s: object) -> None:
+    def __init__(self, function: Callable[..., R], *, name: str, app: Any, size: object, wait_s: object) -> None:
         super().__init__(function, name=name, app=app)
         self._handler = chunk_handler(self._handler)
         self._arguments = getattr(self._handler, PAYLOAD_TYPE)
         setattr(self._handler, CHUNKING, checked_chunking(size, wait_s, kind=name))
 
-    if TYPE_CHECKING:
-
-        def __call__(self, items: list[Item], /, *args: Any, **kwargs: Any) -> Returned:  # type: ignore[override]
-            """Calls the function with a list, here and now."""
-            ...
-
     @functools.cached_property
     def _result_decoder(self) -> Callable[[str], Any]:
         return result_decoder(self.function, part=entry_type)
+
+    if TYPE_CHECKING:
+        # These are the methods of `Task`, with other types.
+        def __call__(self, items: list[Item], /, *args: P.args, **kwargs: P.kwargs) -> R: ...  # type: ignore[override]
+
+        @overload  # type: ignore[override]
+        def enqueue(self: ChunkTask[Item, P, _MaybeAsync[None]], /, item: Item) -> Enqueued[None]: ...
+        @overload
+        def enqueue[T](self: ChunkTask[Item, P, _Entries[T]], /, item: Item) -> Enqueued[T]: ...
+        @overload
+        def enqueue(self, /, item: Item) -> Enqueued[Any]: ...
+        def enqueue(self, /, item: Item) -> Enqueued[Any]: ...
+
+        @overload  # type: ignore[override]
+        async def aenqueue(self: ChunkTask[Item, P, _MaybeAsync[None]], /, item: Item) -> Enqueued[None]: ...
+        @overload
+        async def aenqueue[T](self: ChunkTask[Item, P, _Entries[T]], /, item: Item) -> Enqueued[T]: ...
+        @overload
+        async def aenqueue(self, /, item: Item) -> Enqueued[Any]: ...
+        async def aenqueue(self, /, item: Item) -> Enqueued[Any]: ...
 
 
 class ChunkTaskDecorator(Protocol):
     """What `app.chunk_task` returns when it is called with options."""
 
-    @overload
-    def __call__[T](self, function: TakesList[T, Async[None]], /) -> ChunkTask[T, None, Async[None]]: ...
-    @overload
-    def __call__[T, R](
-        self, function: TakesList[T, Async[Entries[R]]], /
-    ) -> ChunkTask[T, R, Async[Sequence[R | Exception]]]: ...
-    @overload
-    def __call__[T](self, function: TakesList[T, None], /) -> ChunkTask[T, None, None]: ...
-    @overload
-    def __call__[T, R](self, function: TakesList[T, Entries[R]], /) -> ChunkTask[T, R, Sequence[R | Exception]]: ...
-    @overload
-    def __call__[T, Returned](self, function: TakesList[T, Returned], /) -> ChunkTask[T, Any, Returned]: ...
+    def __call__[Item, **P, R](self, function: Callable[Concatenate[list[Item], P], R], /) -> ChunkTask[Item, P, R]:
+        """Registers the function."""
+        ...

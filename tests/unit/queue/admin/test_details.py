@@ -2,7 +2,7 @@
 
 import pytest
 
-from rota.queue.admin.details import TEXT_CHARS_MAX, JobDetails, StoredJson, progress_of
+from rota.queue.admin.details import TEXT_CHARS_MAX, JobDetails, StoredJson, describe_chunk, progress_of
 from tests.unit.queue.stored_job import job_row
 
 
@@ -49,3 +49,17 @@ def test_progress_is_shown_once_it_is_reported():
 )
 def test_progress_is_a_fraction_from_0_to_1_and_a_text(stored, shown):
     assert progress_of(job_row(progress=stored)) == shown
+
+
+@pytest.mark.parametrize(
+    ("size", "size_max", "words"),
+    [
+        (None, None, None),
+        (1, 1, "runs alone"),
+        (8, 16, "one of 8 jobs that were claimed together"),
+        (None, 1, "split off to run alone"),
+        (None, 16, "split to at most 16 jobs"),
+    ],
+)
+def test_a_chunk_is_described_by_its_size_or_else_by_its_limit(size, size_max, words):
+    assert describe_chunk(size, size_max) == words

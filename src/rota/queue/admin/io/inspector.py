@@ -18,6 +18,7 @@ from rota.queue.admin.details import (
     JobDetails,
     Relative,
     StoredJson,
+    describe_chunk,
 )
 from rota.queue.admin.hidden_fields import NOTHING_HIDDEN, JobMask, PayloadMask
 from rota.queue.admin.io.masks import JobMasks
@@ -100,6 +101,15 @@ class JobInspector:
         stored = json.loads(row["counts"])
         counts = {state: stored[state] for state in State if state in stored}
         return BatchSummary(batch_id, row["open"], counts, row["exact"], await self.relative(row["then_id"]))
+
+    async def chunk(self, job: JobRow) -> str | None:
+        """Describes how an open job of a chunk task shares its calls, if the role may read that."""
+        if job.finished_at is not None or not job.lease_epoch:
+            return None
+        if not (await self._sql.fetch("may_read_open_jobs.sql"))[0]["allowed"]:
+            return None
+        rows = await self._sql.fetch("job_chunk.sql", job.id)
+        return describe_chunk(rows[0]["chunk_size"], rows[0]["chunk_max"]) if rows else None
 
     async def waits(self, jobs: Sequence[JobRow]) -> dict[JobId, list[Waiting]]:
         """Returns what each of these jobs waits for, and leaves out those that are not waiting."""

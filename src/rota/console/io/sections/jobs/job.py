@@ -142,6 +142,7 @@ async def job_page(call: Call, params: JobPageParams) -> Page:
         "job": job,
         "details": details,
         "options": labelled(job),
+        "chunk": await inspector_of(call).chunk(details.job),
         "may_copy": details.contents_shown and is_ordinary(details.job),
         "seen": version_of(details.job),
         "may_signal": may_signal,
