@@ -6,7 +6,7 @@ import sys
 
 NAMES = (
     "application", "queue", "shapes", "everyday", "steps", "slots", "runners", "workspaces", "console", "upgrade",
-    "fleet", "wakeups", "hosted", "own_code", "values",
+    "fleet", "wakeups", "hosted", "own_code", "values", "chunks",
 )  # fmt: skip
 
 

@@ -1,0 +1,1 @@
+"""The benchmark of chunk tasks, which handle many jobs in one call."""
