@@ -18,6 +18,8 @@ PAYLOAD_BYTES_MAX: Final = 1024 * 1024
 """The largest payload that is copied to an `on_failure` job. The copy is made while the completion holds its locks."""
 CHAIN_MAX: Final = 3
 """The most `on_failure` jobs that follow from one another. It ends a loop through the kinds of several programs."""
+INVALID_PAYLOAD: Final = "InvalidPayload"
+"""Stands in for the exception class of a job whose payload does not fit its task."""
 MESSAGE_CHARS_MAX: Final = 200
 """How much of a message decides its group. The end of a long message tends to be data."""
 

@@ -313,7 +313,7 @@ async def run_handler(
         payload = host.decode_payload(job)
     except PayloadError as invalid_payload:
         return (
-            transitions.with_next_pass_run(transitions.invalid_payload(job, invalid_payload), kind),
+            transitions.with_next_pass_run(transitions.invalid_payload(job, invalid_payload, kind=kind), kind),
             None,
             invalid_payload,
         )

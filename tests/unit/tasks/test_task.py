@@ -318,7 +318,6 @@ def test_a_task_is_enqueued_by_name_with_a_dict_of_arguments(app):
         ("7", "must be an object"),
         ("{}", "'user_id'"),
         ('{"user_id": "x"}', "user_id: Expected `int`"),
-        ('{"user_id": 1, "other": 2}', "no parameter 'other'"),
     ],
 )
 def test_a_stored_payload_that_does_not_fit_fails_without_a_retry(app, payload, reason):

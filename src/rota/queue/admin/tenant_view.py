@@ -14,7 +14,7 @@ _ABOUT_THE_JOB: Final = frozenset(
     {
         "not_due", "retry", "place", "tenant_limit", "done", "failed", "cancelled", "expired", "signal", "sleep",
         "step_retry", "not_woken", "more_waits", "message", "compensating", "deadline", "no_queue", "blocks_key",
-        "rejected",
+        "rejected", "unknown_argument",
     }
 )  # fmt: skip
 """The blockers whose words and details concern only the job and its tenant."""

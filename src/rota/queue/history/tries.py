@@ -69,6 +69,8 @@ class EndReason(StrEnum):
     """The failure of a step or a join has ended the job."""
     NO_RUNNER = "no_runner"
     """No runner took its session, so its delay ends once one would."""
+    UNKNOWN_ARGUMENT = "unknown_argument"
+    """Its task lacks one of its arguments, so it waits for a newer worker: see `rota.queue.unknown_arguments`."""
     OTHER = "other"
 
 

@@ -15,10 +15,11 @@ from msgspec import structs
 from rota.errors import RotaError
 from rota.model.ids import Holder, JobId
 from rota.model.lease import Lease, Renewal
+from rota.queue import unknown_arguments
 from rota.queue.claims.claim_cursor import MARGIN_S, ClaimCursor
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, CrashRecord
 from rota.queue.failures import Failure
-from rota.queue.history.tries import TryEnd
+from rota.queue.history.tries import EndReason, TryEnd
 from rota.queue.job import (
     ClaimedJob,
     ClaimRequest,
@@ -291,14 +292,24 @@ class MemoryLeases:
     def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
         """Requeues jobs without counting their tries. The result is that of `finish`."""
         at = self._rows.time(now)
-        written = {}
-        for release in sorted(releases, key=lambda release: release.lease):
+        ordered = sorted(releases, key=lambda release: release.lease)
+        ordered, over = unknown_arguments.after_waiting(ordered, self._time_unknown(ordered, at))
+        written = self.finish(over, now=at)
+        for release in ordered:
             if release.unstart_s is not None:
                 self.unstart([release.lease], per_s=release.unstart_s)
             row = self._rows.leased(release.lease)
             if row is not None:
                 written[row.id] = self._release_one(row, self._with_valid_progress(row, release), at)
         return written
+
+    def _time_unknown(self, releases: Sequence[Release], at: datetime) -> dict[JobId, float]:
+        """Returns how long each job with an unknown argument has waited for a worker that knows it."""
+        return {
+            one.lease.job_id: (at - self._rows.unknown_since.setdefault(one.lease.job_id, at)).total_seconds()
+            for one in releases
+            if one.end_reason is EndReason.UNKNOWN_ARGUMENT and self._rows.leased(one.lease) is not None
+        }
 
     def _release_one(self, row: JobRow, release: Release, at: datetime) -> State:
         self._rows.note_progress(row.id, release.progress_step)

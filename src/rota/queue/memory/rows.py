@@ -51,7 +51,7 @@ class MemoryRows:
         turns: The jobs that hold their order key.
         serial_keys, serial_turns: As in the columns serial_key and serial_turn.
         stand_ins: For each open job that has left its work to a duplicate, that duplicate.
-        received_notes: As in the column of that name.
+        received_notes, unknown_since: As in the columns of these names.
         skipped: The failed jobs that do not block their order key.
         parked_at: The due times that parked jobs had before.
         key_starts: Each start that counts against the rate of a key, with the end of its window.
@@ -84,6 +84,7 @@ class MemoryRows:
         self.serial_turns: dict[JobId, bool] = {}
         self.stand_ins: dict[JobId, JobId] = {}
         self.received_notes: dict[JobId, str] = {}
+        self.unknown_since: dict[JobId, datetime] = {}
         self.skipped: set[JobId] = set()
         self.parked_at: dict[JobId, datetime] = {}
         self.key_starts: list[tuple[str, datetime]] = []
@@ -161,6 +162,7 @@ class MemoryRows:
             self.skipped.discard(job_id)
         self.parked_at.pop(job_id, None)
         self.expires_s.pop(job_id, None)
+        self.unknown_since.pop(job_id, None)
         self.last_enqueues.pop(job_id, None)
         self.compensation_requests.pop(job_id, None)
         self.handling_errors.discard(job_id)
@@ -220,6 +222,8 @@ class MemoryRows:
             self.serial_turns[row.id] = row.id in self.replace_keys and kinds == {row.kind}
         if self.queued_duplicate(row):
             changes.update(dedupe_key=None, dedupe_scope=None)
+        if row.started_at is not None:
+            self.unknown_since.pop(row.id, None)
         expires_at = row.expires_at if row.started_at is None else None
         self.write(row, state=State.QUEUED, lease_until=None, expires_at=expires_at, **changes)
 

@@ -6,7 +6,7 @@ Every blocker is reported, not only the first, because removing just one would n
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 lazy import difflib
 
@@ -14,6 +14,7 @@ from rota.formats import viewer_time
 from rota.formats.durations import duration
 from rota.formats.hints import ROTA, start_worker
 from rota.formats.vocabulary import label
+from rota.queue import unknown_arguments
 from rota.queue.arguments.validation import PRIORITY_MAX
 from rota.queue.fleet.orphans import ADD_THE_TASK
 from rota.queue.job import MESSAGE_KIND, JobRow
@@ -54,7 +55,9 @@ class Blocker:
 def blockers_of(facts: Facts) -> Iterator[Blocker]:
     """Yields every blocker of a queued job, except for those of `wait_blockers` and `key_blockers`."""
     job = facts.job
-    if job.run_after > job.now and facts.waiting is None and awaited_key(job) is None:
+    if facts.unknown_since is not None:
+        yield _unknown_argument(job, facts.unknown_since)
+    elif job.run_after > job.now and facts.waiting is None and awaited_key(job) is None:
         yield _not_due(job)
     if job.place != "worker":
         yield Blocker("place", f"It is waiting for a runner ({job.place}); workers do not run such jobs.")
@@ -111,6 +114,16 @@ def _worker_blockers(facts: Facts) -> Iterator[Blocker]:
     if below_limit:
         yield from _cpu_blockers(facts.job, workers)
         yield from _exec_blockers(facts, workers)
+
+
+def _unknown_argument(job: JobRow, since: datetime) -> Blocker:
+    until = future_time(job, since + timedelta(seconds=unknown_arguments.WAIT_S))
+    return Blocker(
+        "unknown_argument",
+        "It has an unknown argument, and waits for a newer worker without using a try.",
+        details=(f"Reason: {quoted(job.last_error or '')}", f"Unless one takes it, it fails at {until}."),
+        opens=f"Deploy workers whose task has the argument, or cancel the job: {ROTA} jobs cancel {job.id}",
+    )
 
 
 def _not_due(job: JobRow) -> Blocker:

@@ -313,6 +313,8 @@ class Facts:
     """How many messages an ended job has not received."""
     is_prefetched: bool = False
     is_unknown: bool = False
+    unknown_since: datetime | None = None
+    """Since when a queued job waits for a worker that knows all its arguments."""
 
 
 def seconds_ago(job: JobRow, when: datetime | None) -> float:

@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from rota.errors import PayloadError
+from rota.queue.failures import JobFailure
 from rota.queue.payloads import annotations, classes, merging, records
 from rota.queue.payloads.note import Note
 from rota.queue.payloads.noted import ReceivedJson, decoder, note_of, noted, with_its_notes
@@ -16,9 +17,15 @@ from rota.queue.payloads.plans import ANY, plan_of
 from rota.queue.payloads.scalars import are_equal
 from rota.queue.payloads.writer import PAYLOAD, Unreadable, check_keys, write
 lazy from rota.queue.payloads.signatures import Signature, signature_of_payload
+lazy from rota.queue.payloads.unknown_fields import find_unknown
 
 _COUNTS: Final = {"id": UUID(int=0), "jobs": 0, "done": 0, "failed": 0, "cancelled": 0, "expired": 0}
 """A sample of the field `batch`, which the database adds to the payload of a batch's follow-up."""
+ADDED_FIELDS: Final = frozenset({"batch", "due_at"})
+"""The fields that Rota adds to the payload of a batch's follow-up, and of a pass. A task need not take them."""
+FAILURE_FIELDS: Final = frozenset(JobFailure.__struct_fields__)
+FAILURE_MARKS: Final = frozenset({"job_id", "fingerprint", "failed_at"})
+"""A payload with these fields is a `JobFailure`."""
 
 
 class PayloadType:
@@ -67,6 +74,20 @@ class PayloadType:
         self._decode(text)
         check_keys(text, self.plan)
 
+    def unknown_part(self, text: str) -> str | None:
+        """Returns the path of an argument or a field in a stored payload that this code does not know, if any."""
+        try:
+            stored = msgspec.json.decode(str(text))
+        except msgspec.DecodeError, RecursionError:
+            return None
+        if isinstance(stored, dict):
+            added = FAILURE_FIELDS if stored.keys() >= FAILURE_MARKS else ADDED_FIELDS
+            stored = {name: value for name, value in stored.items() if name not in added}
+        return self._unknown_in(stored)
+
+    def _unknown_in(self, stored: Any) -> str | None:
+        return find_unknown(stored, self.plan)
+
     def merge_rules(self, value: Any) -> merging.Rules:
         """Returns the rules by which a merge key combines this payload with an earlier one."""
         return merging.rules_for(self.annotation, value)
@@ -97,9 +118,14 @@ class PayloadType:
         return True
 
 
+def as_payload_type(declared: Any) -> PayloadType:
+    """Returns the payload type of a kind, which may have declared that or an annotation."""
+    return declared if isinstance(declared, PayloadType) else PayloadType(declared)
+
+
 def check_entered(declared: Any, text: str) -> None:
     """Like `PayloadType.check_text`, for that or an annotation."""
-    (declared if isinstance(declared, PayloadType) else PayloadType(declared)).check_text(text)
+    as_payload_type(declared).check_text(text)
 
 
 def is_unchanged(value: Any, received: Any) -> bool:

@@ -21,12 +21,13 @@ from rota.queue import outcomes
 from rota.queue.crashes import INTERRUPTED
 from rota.queue.declarations.error_rules import ErrorRules, forbid_retry
 from rota.queue.declarations.kind_settings import KindSettings
-from rota.queue.failures import Failure, from_message
-from rota.queue.history.tries import TryEnd
+from rota.queue.failures import INVALID_PAYLOAD, Failure, from_message
+from rota.queue.history.tries import EndReason, TryEnd
 from rota.queue.job import ClaimedJob, Finish, NewJob, Outcome, Release, Scope
 from rota.queue.outcomes import HandlerOutcome
 from rota.queue.payloads.codec import TEXT_BYTES_MAX, cut_text, encode
 from rota.queue.payloads.noted import noted, with_its_notes
+from rota.queue.payloads.payload_type import as_payload_type
 from rota.queue.payloads.writer import write_result
 from rota.queue.progress import step_of, steps_before
 from rota.queue.retry import WAIT_S_MAX, Fixed, wait_after
@@ -37,6 +38,7 @@ from rota.worker.children.child_messages import RunEnded, outcome_message, outco
 from rota.worker.completions import raised
 from rota.worker.completions.reported import Reported
 from rota.worker.completions.tracebacks import failure_of, format_traceback, place_of
+lazy from rota.queue import unknown_arguments
 
 Write = Finish | Release
 """A completion: the database write that ends a run, by finishing the try or by returning the job to the queue."""
@@ -56,9 +58,8 @@ RETRY_CAUSE: Final = "The handler asked for a retry"
 FAIL_CAUSE: Final = "The handler failed the job"
 """The causes of outcomes without a reason. They are never shown, and stored error groups are hashes of them."""
 
-INVALID_PAYLOAD: Final = "InvalidPayload"
 INVALID_RESULT: Final = "InvalidResult"
-"""With `Stalled` and others, these stand in for the exception class of a try that failed without an exception."""
+"""Like `Stalled` and others, it stands in for the exception class of a try that failed without an exception."""
 
 
 def handler_outcome(returned: Any) -> HandlerOutcome | str | None:
@@ -167,6 +168,8 @@ def settle_child(job: ClaimedJob, *, kind: KindSettings, ended: RunEnded, random
     """Returns the completion of a job, given a child process's final message or the result of `report_of`."""
     if ended.reported:
         return _settle_reported(job, ended, kind=kind, random=random)
+    if ended.end_reason is EndReason.UNKNOWN_ARGUMENT:
+        return _settle_payload(job, ended, kind=kind)
     if kind.at_most_once and (requeue := unstarted_outcome(ended)) is not None:
         return structs.replace(
             give_back_unstarted(job, kind=kind), wait_s=requeue.after_s, reason=_cut_optional(requeue.reason)
@@ -266,9 +269,35 @@ def failed_try(
     )
 
 
-def invalid_payload(job: ClaimedJob, error: PayloadError) -> Finish:
-    """Fails a job whose payload does not match the handler's type. A retry would fail in the same way."""
-    return failed(job.lease, str(error), from_message(INVALID_PAYLOAD, str(error)))
+def invalid_payload(job: ClaimedJob, error: PayloadError, *, kind: KindSettings) -> Write:
+    """Returns the completion of a job whose payload does not match the handler's type.
+
+    It fails, because a retry would fail in the same way, unless it has an argument that a newer worker may know.
+    """
+    return _settle_payload(job, payload_report(job, error, kind=kind), kind=kind)
+
+
+def payload_report(job: ClaimedJob, error: PayloadError, *, kind: KindSettings) -> RunEnded:
+    """Describes why a payload cannot be decoded, in a form that a child process can send."""
+    text = str(error)
+    unknown = as_payload_type(kind.payload_type).unknown_part(job.payload)
+    if unknown is None:
+        return RunEnded(error=text, failure=from_message(INVALID_PAYLOAD, text), final=True)
+    if unknown != error.path:
+        text += f" The task does not know {unknown[:200]}."
+    return RunEnded(error=text, end_reason=EndReason.UNKNOWN_ARGUMENT)
+
+
+def _settle_payload(job: ClaimedJob, report: RunEnded, *, kind: KindSettings) -> Write:
+    if report.final:
+        return failed(job.lease, report.error or "", report.failure)
+    rate = kind.limits.rate
+    return structs.replace(
+        give_back(job, wait_s=unknown_arguments.INTERVAL_S_MIN),
+        reason=cut_text(redact_whole(report.error or "")),
+        unstart_s=0.0 if rate is None else rate.per_s,
+        end_reason=report.end_reason,
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,24 +18,21 @@ import msgspec
 from msgspec.structs import replace
 
 from rota.errors import PayloadError, SettingsError
-from rota.queue.failures import JobFailure
 from rota.queue.job import BatchCounts
 from rota.queue.payloads import annotations, merging
 from rota.queue.payloads.codec import PAYLOAD_BYTES_MAX, check_size, encode, key_step, short_path
 from rota.queue.payloads.dict_order import in_order, note_on_keys
 from rota.queue.payloads.note import Note
 from rota.queue.payloads.noted import CustomPayload, NotedJson, ReceivedJson, decoder, note_of, noted
-from rota.queue.payloads.payload_type import PayloadType, is_unchanged
+from rota.queue.payloads.payload_type import ADDED_FIELDS, FAILURE_FIELDS, FAILURE_MARKS, PayloadType, is_unchanged
 from rota.queue.payloads.plans import plan_of
 from rota.queue.payloads.records import is_field_info
 from rota.queue.payloads.writer import ARGUMENT, check_keys, write
 from rota.worker.handlers import markers
 from rota.worker.handlers.job_options import EnqueueOptions
 lazy from rota.queue.payloads.signatures import Signature, signature_of_parameters
+lazy from rota.queue.payloads.unknown_fields import find_unknown
 
-_ADDED_FIELDS: Final = frozenset({"batch", "due_at"})
-"""The fields that Rota adds to the payload of a batch's follow-up, and of a pass. A task need not take them."""
-_FAILURE_FIELDS: Final = frozenset(JobFailure.__struct_fields__)
 _COUNTS: Final = encode(BatchCounts(UUID(int=0), 0, 0, 0, 0, 0))
 VARIADIC: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 POSITIONAL: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
@@ -231,7 +228,7 @@ class Arguments(PayloadType, CustomPayload):
             fields: dict[str, Any] = split_fields(str(text))
         except msgspec.DecodeError:
             raise self._not_an_object() from None
-        added: Set[str] = _FAILURE_FIELDS if fields.keys() >= {"job_id", "fingerprint", "failed_at"} else _ADDED_FIELDS
+        added: Set[str] = FAILURE_FIELDS if fields.keys() >= FAILURE_MARKS else ADDED_FIELDS
         for name, cls in self._takes_whole.items():
             if name not in fields and (whole := set(annotations.of_fields(cls))) >= fields.keys():
                 fields, added = {**fields, name: text.encode()}, whole
@@ -252,6 +249,17 @@ class Arguments(PayloadType, CustomPayload):
             if name not in named and not field.is_required() and not self._trusts:
                 named[name] = markers.default_of(field, self._argument(name).plan, text, name)
         return named
+
+    def _unknown_in(self, stored: Any) -> str | None:
+        if not isinstance(stored, dict):
+            return None
+        for name, value in stored.items():
+            path, argument = f"${key_step(name)}", self._find(name)
+            if argument is None:
+                return path
+            if (unknown := find_unknown(value, argument.plan, path)) is not None:
+                return unknown
+        return None
 
     def for_call(self, named: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
         """Returns the positional and the keyword arguments that pass a decoded payload to the function."""

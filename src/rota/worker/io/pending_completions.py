@@ -14,7 +14,8 @@ from rota.io.logs.log import get_logger
 from rota.model.ids import JobId
 from rota.model.lease import Lease, Loss
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
-from rota.queue.history.tries import TryEnd
+from rota.queue.failures import Failure
+from rota.queue.history.tries import EndReason, TryEnd
 from rota.queue.job import ClaimedJob, Finish, Release, State
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.worker.claiming import prefetch
@@ -28,6 +29,7 @@ from rota.worker.io.failure_reports import FailureReport, report_without_run
 from rota.worker.io.leases.heartbeat import FinalWrites
 from rota.worker.io.leases.overlap import OverlapReporter
 from rota.worker.io.leases.table import LockedLeaseTable
+lazy from rota.queue import unknown_arguments
 
 UNKNOWN: Final = ("", None)
 
@@ -138,7 +140,7 @@ class PendingCompletions:
             if state is done and type(write) is Finish:
                 continue
             if state is State.FAILED:
-                error = write.error if isinstance(write, Finish) else NOT_REPEATED
+                error, _ = _failure_of(write)
                 if self._recorder is not None:
                     self._recorder.stats.failed(kind)
                 log.warning("job failed", job_id=str(write.lease.job_id), kind=kind, error=error)
@@ -159,7 +161,7 @@ class PendingCompletions:
 
     def report_failure(self, write: Write, kind: str) -> None:
         """Reports to Sentry that this completion has failed its job. Any thread may call it."""
-        text, failure = (write.error or "", write.failure) if isinstance(write, Finish) else (NOT_REPEATED, INTERRUPTED)
+        text, failure = _failure_of(write)
         if (report := self._reports.pop(write.lease, None)) is not None:
             report.send(text, failure)
         else:
@@ -207,3 +209,12 @@ class PendingCompletions:
     def _all(self) -> dict[Lease, tuple[str, Write]]:
         new = {write.lease: (job.kind, write) for job, write in list(self._new) if write is not None}
         return new | dict(list(self._in_flight.items()))
+
+
+def _failure_of(write: Write) -> tuple[str, Failure | None]:
+    """Returns the error of a completion that has failed its job. The store has decided that for a `Release`."""
+    if isinstance(write, Release):
+        if write.end_reason is not EndReason.UNKNOWN_ARGUMENT:
+            return NOT_REPEATED, INTERRUPTED
+        write = unknown_arguments.as_failure(write)
+    return write.error or "", write.failure

@@ -253,7 +253,7 @@ def test_the_error_of_a_try_is_stored_without_secrets(tries):
 
 
 def test_an_invalid_payload_is_not_retried() -> None:
-    assert invalid_payload(claimed(), PayloadError("It does not fit.", path="$.a")) == Finish(
+    assert invalid_payload(claimed(), PayloadError("It does not fit.", path="$.a"), kind=KindSettings("a")) == Finish(
         LEASE, Outcome.FAILED, error="It does not fit.", failure=Failure("InvalidPayload", "It does not fit.")
     )
 

@@ -18,6 +18,7 @@ from rota.app import App
 from rota.contrib.django.backend import options as task_options
 from rota.contrib.django.backend.interface import Task
 from rota.contrib.django.backend.kinds import DEFAULT, Route, role_of
+from rota.contrib.django.backend.payloads import TaskPayload
 from rota.contrib.django.backend.running import handler_of
 from rota.contrib.django.project import manage_connections
 from rota.queue.payloads.signatures import Signature, signature_of_parameters
@@ -85,17 +86,22 @@ def _declare(route: Route, app: App, backend: Any) -> None:
     setattr(handler, FRAMEWORK_TASK, route.task)
     setattr(handler, CANNOT_REPORT, True)
     manage_connections(handler)
-    app.job(route.kind, queue=role_of(route.queue), **options)(handler)
+    payload = TaskPayload(route.task.module_path, _parameters_of(route.task))
+    app.job(route.kind, queue=role_of(route.queue), payload=payload, **options)(handler)
     app._registry.describe(route.kind, partial(signature_of_task, route.task))
 
 
 def signature_of_task(task: Any) -> Signature:
     """Describes the parameters that a task's caller fills."""
+    return replace(signature_of_parameters(task.func, _parameters_of(task), "django"), task=task.module_path)
+
+
+def _parameters_of(task: Any) -> list[Parameter]:
     # A decorator may supply arguments, so the function that it wraps does not count.
     parameters = list(signature_of(task.func, follow_wrapped=False).parameters.values())
     if task.takes_context and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
         del parameters[0]
-    return replace(signature_of_parameters(task.func, parameters, "django"), task=task.module_path)
+    return parameters
 
 
 REGISTRY: Final = Registry()

@@ -53,7 +53,7 @@ from rota.queue.job import (
     failure_to_store,
 )
 from rota.queue.payloads.noted import NotedJson
-lazy from rota.queue import periodic
+lazy from rota.queue import periodic, unknown_arguments
 
 SWEEP_MAX: Final = 1000
 """The most leases that one sweep ends, and so the most rows that it locks at once."""
@@ -296,6 +296,10 @@ class Completions(Enqueueing, Fleet):
     async def release(self, releases: Iterable[Release], *, now: datetime | None = None) -> dict[JobId, State]:
         """Requeues jobs without counting their tries. The result is that of `finish`."""
         ordered = sorted(releases, key=_id_of)
+        failed: dict[JobId, State] = {}
+        if unknown := [one.lease for one in ordered if one.end_reason is EndReason.UNKNOWN_ARGUMENT]:
+            ordered, over = unknown_arguments.after_waiting(ordered, await self._time_unknown(unknown, now=now))
+            failed = await self.finish(over, now=now)
         for per_s in {one.unstart_s for one in ordered if one.unstart_s is not None}:
             await self.unstart((one.lease for one in ordered if one.unstart_s == per_s), per_s=per_s)
         requeues = [
@@ -316,7 +320,13 @@ class Completions(Enqueueing, Fleet):
             )
             for one in ordered
         ]
-        return await self._requeue(requeues, now=now)
+        return await self._requeue(requeues, now=now) | failed
+
+    async def _time_unknown(self, leases: Sequence[Lease], *, now: datetime | None) -> dict[JobId, float]:
+        """Returns how long each of these jobs has waited for a worker that knows its arguments."""
+        ids, epochs = [lease.job_id for lease in leases], [lease.epoch for lease in leases]
+        rows = await self._sql.fetch("time_unknown.sql", ids, epochs, self.holder, now)
+        return {JobId(row["id"]): row["waited_s"] for row in rows}
 
     async def _requeue(self, requeues: Sequence[Requeue], *, now: datetime | None) -> dict[JobId, State]:
         """Requeues jobs. Those that may wait for a duplicate's transaction are written last, one at a time."""

@@ -40,6 +40,14 @@ async def job_ahead(database: Database, job: JobRow) -> JobAhead | None:
     return JobAhead(**rows[0]) if rows else None
 
 
+async def unknown_since(database: Database, job: JobRow) -> datetime | None:
+    """Returns since when a queued job waits for a worker that knows all its arguments, if it does."""
+    if job.state is not State.QUEUED or job.last_error is None:
+        return None
+    rows = await monitor_statements(database).fetch("why_unknown_argument.sql", job.id)
+    return rows[0]["unknown_since"] if rows else None
+
+
 async def open_transactions(database: Database, job: JobRow) -> list[OpenTransaction]:
     """Returns the transactions that have to end before a job with a key of the queued scope may start."""
     if job.state is not State.QUEUED or job.dedupe_key is None:

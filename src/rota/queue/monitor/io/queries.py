@@ -43,7 +43,7 @@ lazy from rota.queue.monitor.facts import (
     RunningJob,
     WorkerFacts,
 )
-lazy from rota.queue.monitor.io.conditions import end_facts, job_ahead, key_uses, open_transactions
+lazy from rota.queue.monitor.io.conditions import end_facts, job_ahead, key_uses, open_transactions, unknown_since
 lazy from rota.queue.monitor.io.waits import WaitQueries
 lazy from rota.queue.monitor.io.webhooks import target_facts
 lazy from rota.queue.monitor.queues import QueueList
@@ -178,6 +178,7 @@ class MonitorQueries:
             end=await end_facts(self.database, job),
             key_uses=await key_uses(self.database, job),
             job_ahead=await job_ahead(self.database, job),
+            unknown_since=await unknown_since(self.database, job),
             transactions=await open_transactions(self.database, job),
         )
 

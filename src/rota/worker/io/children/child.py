@@ -100,7 +100,7 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
     try:
         payload = host.decode_payload(request.job)
     except PayloadError as error:
-        return RunEnded(error=str(error), failure=from_message(transitions.INVALID_PAYLOAD, str(error)), final=True)
+        return transitions.payload_report(request.job, error, kind=handler.kind)
     try:
         job, variables = request.job, copy_context() if report is None else report.variables.copy()
         variables.run(enter_job, job)

@@ -598,7 +598,7 @@ class Executor:
         except PayloadError as error:
             if run.span is not None:
                 run.span.error_type = class_name(error)
-            return transitions.invalid_payload(job, error)
+            return transitions.invalid_payload(job, error, kind=handler.kind)
         variables = copy_context() if run.report is None else run.report.variables.copy()
         variables.run(enter_job, job)
         variables.run(CURRENT.set, context)

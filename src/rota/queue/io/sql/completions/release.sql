@@ -104,6 +104,7 @@ WITH given AS MATERIALIZED (
         payload_notes = CASE WHEN held.payload IS NULL THEN j.payload_notes ELSE held.notes END,
         received_notes = CASE WHEN held.payload IS NULL AND NOT held.afresh THEN j.received_notes END,
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
+        unknown_since = CASE WHEN j.started_at IS NULL THEN j.unknown_since END,
         once_epoch = NULL,
         redeliveries = CASE WHEN held.redelivers THEN coalesce(j.redeliveries, 0) + 1 ELSE j.redeliveries END,
         max_tries = j.max_tries + held.redelivers::integer,

@@ -8,7 +8,8 @@ WITH moved AS (
     UPDATE :"schema".open_jobs AS j
     SET run_after = CASE WHEN j.run_after < :never THEN j.run_after - make_interval(secs => $2)
                          ELSE j.run_after END,
-        own_run_after = j.own_run_after - make_interval(secs => $2), expires_at = j.expires_at - make_interval(secs => $2)
+        own_run_after = j.own_run_after - make_interval(secs => $2), expires_at = j.expires_at - make_interval(secs => $2),
+        unknown_since = j.unknown_since - make_interval(secs => $2)
     WHERE j.kind = ANY ($1::text[]) AND j.state = 'queued'
     RETURNING j.id
 ), held AS (

@@ -116,6 +116,7 @@ WITH clock AS MATERIALIZED (
         dedupe_key = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_key END,
         dedupe_scope = CASE WHEN over.continuing_job IS NULL THEN j.dedupe_scope END,
         expires_at = CASE WHEN over.started_at IS NULL THEN j.expires_at END,
+        unknown_since = CASE WHEN over.started_at IS NULL THEN j.unknown_since END,
         crashes = nullif(over.total, 0), solo_crashes = nullif(over.solo_total, 0),
         tries = CASE WHEN j.lease_epoch = 1 AND j.heartbeat_at = j.started_at - interval '1 microsecond' THEN 0
                      -- The next claim of a webhook delivery refunds the lost try.
