@@ -271,6 +271,10 @@ class RunEnded(Struct, frozen=True, tag=True):
     result_notes: str | None = None
     end_reason: EndReason = EndReason.OTHER
     aftermath: Aftermath | None = None
+    entries: tuple[RunEnded | str | None, ...] | None = None
+    """For each job of a chunk task's call, its own message, or only its `result`."""
+    rejected: dict[int, RunEnded] | None = None
+    """The jobs of such a call whose payloads do not fit, by position. The handler was not called."""
 
 
 Message = (

@@ -66,6 +66,7 @@ class PendingCompletions:
         reports: dict[Lease, FailureReport],
     ) -> None:
         self._handlers = handlers
+        self._chunk_kinds = {name for name, handler in handlers.items() if handler.kind.chunking}
         self._claim_loop = claim_loop
         self._completer = completer
         self._exec_health = exec_health
@@ -112,6 +113,9 @@ class PendingCompletions:
             self._claim_loop.claimer.returned(returned)
         if self._claim_loop.waiting_handlers.polled:
             self._claim_loop.waiting_handlers.forget_ended()
+        if self._chunk_kinds:
+            # Only the head of a chunk holds a slot.
+            ended = [job for job in ended if job._chunk or job.kind not in self._chunk_kinds]
         self._claim_loop.handle(Ended(ended))
 
     def _after_records(self, write: Write) -> list[Write]:

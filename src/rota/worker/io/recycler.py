@@ -17,7 +17,8 @@ def counting_runs(on_ended: OnEnded, limits: RecycleLimits, *, reached: Callable
 
     def count(job: ClaimedJob, write: Write | None) -> None:
         nonlocal jobs, reason
-        jobs += 1
+        if job._chunk is None:  # The head of a chunk has already ended as one of its jobs.
+            jobs += 1
         if reason is None and (reason := limits.reached(jobs=jobs, memory_bytes=lambda: resident_bytes(process))):
             reached(reason)
         on_ended(job, write)

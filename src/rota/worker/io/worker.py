@@ -111,6 +111,7 @@ from rota.worker.io.tasks import BackgroundTasks, supervised
 from rota.worker.io.wait_reporter import WaitReporter
 from rota.worker.lifecycle import Lifecycle
 from rota.worker.recycling import LONG_JOB_S, RecycleLimits
+lazy from rota.worker.io.execution.chunks.chunk_executor import ChunkExecutor
 
 BUSY_CONNECTIONS: Final = 2
 """Pool connections that a busy worker uses continuously: one claims while the other writes completions."""
@@ -271,7 +272,7 @@ class Worker:
         self._recorder = self._options.metering
         exec_health = ExecHealth(self._database, through=self._through_pool, in_background=self._in_background)
         unclaimed = partial(self._through_pool, self._unclaimed)
-        self._executor: Executor = (partial(ConsumerExecutor, consumer) if consumer else Executor)(
+        self._executor: Executor = _executor_type(handlers, consumer)(
             handlers,
             leases=self._leases,
             log_writer=self._log_writer,
@@ -936,3 +937,9 @@ class Worker:
             self._leases.exit_by(lease_clock() + FENCE_WAIT_S * FINAL_WRITES_SHARE + EXIT_MARGIN_S)
             self._completer.add(self._executor.exit_writes())
             await self._completer.flush(timeout_s=FENCE_WAIT_S)
+
+
+def _executor_type(handlers: Mapping[str, Handler], consumer: Consumer | None) -> Callable[..., Executor]:
+    if consumer:
+        return partial(ConsumerExecutor, consumer)
+    return ChunkExecutor if any(handler.kind.chunking for handler in handlers.values()) else Executor

@@ -15,8 +15,6 @@ from contextvars import copy_context
 from functools import partial
 from typing import Final
 
-from msgspec import structs
-
 from rota.errors import PayloadError
 from rota.io import sentry, tracing, waiting
 from rota.io.logs.records import enter_job
@@ -25,18 +23,15 @@ from rota.io.process.cleanup import buffered_files, flush
 from rota.io.process.supervision import ports
 from rota.io.process.system import signals
 from rota.io.process.system.prctl import set_name
-from rota.queue.failures import from_message
-from rota.queue.outcomes import Fail, HandlerOutcome, Yield, Yielded
-from rota.queue.payloads.noted import notes_of
+from rota.queue.outcomes import Yield, Yielded
 from rota.worker.children.child_messages import (
     Ready,
     Run,
     RunEnded,
     Started,
-    outcome_message,
 )
 from rota.worker.completions import transitions
-from rota.worker.completions.tracebacks import class_name, failure_of
+from rota.worker.io.children import child_reports
 from rota.worker.io.children.child_deadline import DeadlineGuard
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.children.child_inbox import Inbox
@@ -45,9 +40,10 @@ from rota.worker.io.children.child_times import ChildTimes
 from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.execution.current import CURRENT
 from rota.worker.io.execution.job_run import FORKED_EXIT
-from rota.worker.io.execution.logs.job_logger import log_failure, log_final_outcome
 from rota.worker.io.execution.timeouts.try_timeout import TryTimeout
-from rota.worker.io.failure_reports import FailureReport, report_for
+lazy from rota.worker.chunks.entries import entries_of
+lazy from rota.worker.io.children import child_chunks
+lazy from rota.worker.io.execution.ctx.chunk_context import ChunkContext
 
 NAME: Final = "rota-child"
 
@@ -96,16 +92,22 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
         handler = host.handler = get_handler(request, host)
     except BaseException as error:
         return _not_loaded(request, host, error)
-    report = _new_report(request, host) if sentry.SDK in sys.modules else None
+    report = child_reports.new_report(request, host) if sentry.SDK in sys.modules else None
+    jobs = request.job._chunk
     try:
-        payload = host.decode_payload(request.job)
+        if jobs is None:
+            payload = host.decode_payload(request.job)
+        else:
+            payload, rejected = child_chunks.decode_items(request, jobs, host)
+            if rejected:
+                return RunEnded(rejected=rejected)
     except PayloadError as error:
         return transitions.payload_report(request.job, error, kind=handler.kind)
     try:
         job, variables = request.job, copy_context() if report is None else report.variables.copy()
         variables.run(enter_job, job)
         tracing.attach_trace(job.trace, variables, job._baggage)
-        context = Context(job, payload, host)
+        context = (Context if jobs is None else ChunkContext)(job, payload, host)
         variables.run(CURRENT.set, context)
         if request.time_limit is not None:
             host.timeout = TryTimeout(request.time_limit, cpu_wait_s=times.cpu_wait_s)
@@ -118,22 +120,13 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
                 returned = variables.run(host.timeout.call, host.with_steps_sync, handler.call, context, payload)
             else:
                 returned = variables.run(host.with_steps_sync, handler.call, context, payload)
+        if jobs is not None:
+            return child_chunks.report_entries(request, jobs, host, entries_of(returned, len(jobs)))
     except Yielded:
         returned = Yield()
     except BaseException as error:
-        ended = transitions.report_of(error)
-        if ended.error is not None:
-            ended = structs.replace(_failed(request, host, error), final=ended.final, ancestries=ended.ancestries)
-        else:
-            (host.failure_variables or variables).run(log_final_outcome, job, error)
-        return _reported(request, host, ended, report, error)
-    outcome = transitions.handler_outcome(returned)
-    if isinstance(outcome, Fail) and outcome is not returned:  # The result cannot be stored.
-        failure = from_message(transitions.INVALID_RESULT, outcome.reason)
-        return _reported(request, host, RunEnded(error=outcome.reason, failure=failure, final=True), report, None)
-    if isinstance(outcome, HandlerOutcome):
-        return _reported(request, host, outcome_message(outcome), report, outcome)
-    return RunEnded(result=outcome and str(outcome), result_notes=notes_of(outcome))
+        return child_reports.raised(request, host, report, error, variables)
+    return child_reports.returned(request, host, report, returned)
 
 
 def _not_loaded(request: Run, host: ChildHost, error: BaseException) -> RunEnded:
@@ -142,34 +135,5 @@ def _not_loaded(request: Run, host: ChildHost, error: BaseException) -> RunEnded
     if isinstance(error, HooksFailed):
         return not_started(str(error))
     prefix = f"Task {request.job.kind!r} cannot be loaded in a child process: "
-    report = _new_report(request, host)
-    return _reported(request, host, _failed(request, host, error, prefix), report, error)
-
-
-def _new_report(request: Run, host: ChildHost) -> FailureReport | None:
-    if (report := report_for(request.job)) is not None:
-        host.failure_variables = report.variables
-    return report
-
-
-def _reported(
-    request: Run, host: ChildHost, ended: RunEnded, report: FailureReport | None, error: BaseException | None
-) -> RunEnded:
-    """Reports to Sentry a job that this final message fails for good. Returns the message."""
-    if report is None or ended.reported or host.stopping:
-        return ended
-    if not transitions.fails_for_good(request.job, ended, request.error_rules):
-        return ended
-    report.error, report.variables = error, host.failure_variables or report.variables
-    report.send(ended.error or ended.facts.get("reason") or ended.facts.get("error") or "", ended.failure)
-    return structs.replace(ended, sent_to_sentry=True)
-
-
-def _failed(request: Run, host: ChildHost, error: BaseException, prefix: str = "") -> RunEnded:
-    """Logs an exception here, where its traceback is, unless the job is being stopped. Returns the final message."""
-    text = prefix + transitions.describe_error(error)
-    if not host.stopping:
-        variables = host.failure_variables or copy_context()
-        tracing.attach_trace(request.job.trace, variables, request.job._baggage)
-        variables.run(log_failure, request.job, error, text=text)
-    return RunEnded(error=text, error_type=class_name(error), failure=failure_of(error))
+    report = child_reports.new_report(request, host)
+    return child_reports.reported(request, host, child_reports.failed(request, host, error, prefix), report, error)

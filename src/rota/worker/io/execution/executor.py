@@ -222,7 +222,22 @@ class Executor:
         Returns:
             The jobs that were skipped because this worker already has a run under the same lease.
         """
-        table, handlers, runs, backlog = self._leases.table, self._handlers, self._running, self._backlog
+        duplicates = self._grant(claimed, JobRun, self._backlog, sent_at, prefetched)
+        if self._backlog:
+            self._idle.clear()
+            self._add_task()
+        return duplicates
+
+    def _grant(
+        self,
+        claimed: Iterable[ClaimedJob],
+        run_type: type[JobRun],
+        backlog: deque[JobRun],
+        sent_at: float,
+        prefetched: bool,
+    ) -> list[ClaimedJob]:
+        """Records the leases, and appends a run for each job that may start. Returns the duplicates."""
+        table, handlers, runs = self._leases.table, self._handlers, self._running
         first_s, seen, duplicates, late = inf, None, [], []
         if self._tracer is None and tracing.API in sys.modules:
             self._tracer = tracing.tracer()  # The application may set up tracing at any time.
@@ -254,14 +269,11 @@ class Executor:
                     late.append(job)
                 else:
                     held.prefetched = prefetched
-                    run = runs[lease.job_id] = JobRun(job, handler, held, self._services)
+                    run = runs[lease.job_id] = run_type(job, handler, held, self._services)
                     backlog.append(run)
             self._leases.granted(check_by=sent_at + first_s)
         for job in late:
             self.on_ended(job, self._give_back_late(job, left_s=handlers[job.kind].kind.lease_s - waited_s))
-        if backlog:
-            self._idle.clear()
-            self._add_task()
         return duplicates
 
     async def wait_idle(self) -> None:
@@ -284,7 +296,7 @@ class Executor:
 
     def is_cleaning_up(self) -> bool:
         """Returns whether a handler that has noticed the request to stop is still running."""
-        return any(run.stop_seen or not run.in_thread for run in self._running.values())
+        return any(run.stop_seen or not run.in_thread for run in self._hosts())
 
     def exit_writes(self) -> list[Write]:
         """Returns the completions of the jobs that are still running at the end of a shutdown."""
@@ -294,8 +306,12 @@ class Executor:
         """Returns the running jobs. After `give_back_all`, these are the ones whose threads did not stop."""
         return [run.job for run in self._running.values()]
 
+    def _hosts(self) -> list[JobRun]:
+        """Returns the runs that may have a handler. Any thread may call it."""
+        return list(self._running.values())
+
     def _lacks_connections(self) -> bool:
-        return any(not one.is_held for run in self._running.values() for one in list(run.borrowed or ()))
+        return any(not one.is_held for run in self._hosts() for one in list(run.borrowed or ()))
 
     def lose(self, lease: Lease, loss: Loss) -> None:
         """Stops a job whose lease is lost or about to expire. Idempotent."""
@@ -372,7 +388,7 @@ class Executor:
         # List the runs first: a run that finds its lease abandoned ends without a completion.
         runs = list(self._running.values())
         self._leases.abandon()
-        children = [child for run in runs if (child := run.child) is not None]
+        children = [child for run in self._hosts() if (child := run.child) is not None]
         for child in children:
             child.suspend()
         # Killing a process tree takes a while, and what a child started would otherwise outlive this process.
@@ -615,7 +631,7 @@ class Executor:
             elif type(returned := run.call_coroutine(context, variables)) is Awaiting:
                 returned = await run.resume(returned, variables, self._add_task)
         except (asyncio.CancelledError, Stopped) as error:
-            return self._on_stopped(run, traceback=_stopped_at(error))
+            return self._on_stopped(run, traceback=stopped_at(error))
         except Yielded:
             returned = Yield()
         except GeneratorExit:
@@ -632,18 +648,20 @@ class Executor:
         return transitions.settle(job, kind=handler.kind, returned=returned, random=self._random)
 
     def _on_error(self, run: JobRun, error: BaseException) -> Write | None:
+        if not isinstance(error, Suspended) and raised_outcome(error) is None and run.must_stop():
+            return self._on_stopped(run, traceback=stopped_at(error))
+        self._log_error(run, error)
+        return transitions.settle(run.job, kind=run.handler.kind, error=error, random=self._random)
+
+    def _log_error(self, run: JobRun, error: BaseException) -> None:
         job = run.job
         if isinstance(error, Suspended) or raised_outcome(error) is not None:
             if isinstance(raised_outcome(error), Fail | Retry):
                 self._note_error(run, error, is_outcome=True).run(log_final_outcome, job, error)
-            return transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
-        if run.must_stop():
-            return self._on_stopped(run, traceback=_stopped_at(error))
-        if (postponed := postponement(error)) is not None:
+        elif (postponed := postponement(error)) is not None:
             log.info("job goes back: it cannot run now", job_id=str(job.id), kind=job.kind, reason=postponed.reason)
         else:
             self._log_failure(run, error)
-        return transitions.settle(job, kind=run.handler.kind, error=error, random=self._random)
 
     def _log_failure(self, run: JobRun, error: BaseException, *, text: str | None = None) -> None:
         self._note_error(run, error).run(log_failure, run.job, error, text=text)
@@ -690,10 +708,7 @@ class Executor:
             if run.timeout is not None and run.timeout.exceeded:
                 return self._on_error(run, run.timeout.limit.error(KILLED))
             self._admission.child_died(run)
-            text = str(error) or "The job was cancelled by its worker"
-            final = job.kind in getattr(run.handler.function, FAILS_ON_CRASH, ())
-            # The number of the signal or the exit status is part of the cause.
-            report = RunEnded(error=text, failure=Failure("ChildDied", cut_text(text)), final=final)
+            report = died_report(error, final=job.kind in getattr(run.handler.function, FAILS_ON_CRASH, ()))
             self._log_failure(run, error, text=report.error)
         finally:
             self._leases.watchdog_state.remove(entry)
@@ -735,6 +750,13 @@ class Executor:
         )
 
 
-def _stopped_at(error: BaseException) -> str | None:
+def died_report(error: BaseException, *, final: bool = False) -> RunEnded:
+    """Returns the final message of a child process that could not send one."""
+    text = str(error) or "The job was cancelled by its worker"
+    # The number of the signal or the exit status is part of the cause.
+    return RunEnded(error=text, failure=Failure("ChildDied", cut_text(text)), final=final)
+
+
+def stopped_at(error: BaseException) -> str | None:
     """Returns the traceback of the exception that stopped a handler, if it passed through the handler's code."""
     return None if handler_frames(error) is None else format_traceback(error)

@@ -1,0 +1,1 @@
+"""Runs the calls of chunk tasks in a worker. Start reading at `chunk_executor`."""
