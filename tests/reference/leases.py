@@ -114,6 +114,7 @@ class ReferenceLeases(MemoryLeases):
             and row.started_at <= before
         ]
         for row in lost:
+            self._rows.chunks.pop(row.id, None)
             self._rows.write(row, lease_until=at - timedelta(microseconds=1), tries=max(row.tries - 1, 0))
         return len(lost)
 
@@ -240,7 +241,11 @@ class ReferenceLeases(MemoryLeases):
         state = self._state_after_requeue(row)
         record, cause, max_tries = self._rows.crashes[row.id], LEASE_EXPIRED, row.max_tries or 1
         record.crashes += 1
-        record.solo_crashes += record.solo_epoch == row.lease_epoch
+        chunk_size = len(self._rows.chunks.get(row.id, ()))
+        record.solo_crashes += record.solo_epoch == row.lease_epoch and chunk_size <= 1
+        if chunk_size > 1:
+            self._rows.chunk_max[row.id] = (chunk_size + 1) // 2
+            row = self._rows.write(row, tries=max(row.tries - 1, 0))
         keeps_crashing = record.solo_crashes >= SOLO_CRASHES_MAX or record.crashes >= CRASHES_MAX
         swept = row if record.once_epoch is None else self._rows.write(row, tries=1 + record.redeliveries)
         if state is State.CANCELLED:

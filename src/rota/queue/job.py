@@ -4,7 +4,7 @@ Types with one instance per job are msgspec Structs, which are ten times faster 
 `NEXT_STATES` defines the allowed state transitions, and both stores are tested against it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -19,7 +19,7 @@ from rota.model.lease import Lease
 from rota.queue.conditions import Conditions
 from rota.queue.failures import Failure, from_message
 from rota.queue.history.tries import EndReason, TryEnd
-from rota.queue.limits import NO_LIMITS, Limits, Override
+from rota.queue.limits import NO_LIMITS, Chunking, Limits, Override
 from rota.queue.record import Record
 
 
@@ -344,6 +344,7 @@ class ClaimRequest(Struct, frozen=True, gc=False):
         prefetch: The most jobs to claim beyond `free`, for a kind without `limits`. See `prefetch.sql`.
         running: For `claim_shared`, how many jobs of the kind the worker runs.
         ceiling: For `claim_shared`, the highest priority with which the kind competes.
+        chunking: Set for a chunk task, whose request is for `claim_chunks`. `free` and `limits` then count calls.
     """
 
     kind: str
@@ -356,6 +357,7 @@ class ClaimRequest(Struct, frozen=True, gc=False):
     prefetch: int = 0
     running: int = 0
     ceiling: int | None = None
+    chunking: Chunking | None = None
 
     def behind(self, tenant: str | None) -> ClaimRequest:
         """Returns a copy that continues the round-robin after `tenant`."""
@@ -442,6 +444,25 @@ class SharedClaim(Struct, frozen=True):
     priorities: dict[str, int]
     arrivals: dict[str, int] = {}
     ended: list[JobId] = []
+
+
+class ChunkClaim(Struct, frozen=True):
+    """The result of a claim for a chunk task.
+
+    Attributes:
+        jobs: The first job of each chunk, in queue order.
+        ripens_in_s: If the claim has passed over jobs that wait for others, the seconds until the first may start.
+        is_cut_short: Whether it has stopped at the most jobs or bytes of one claim.
+    """
+
+    jobs: list[ClaimedJob]
+    ripens_in_s: float | None = None
+    is_cut_short: bool = False
+
+
+def as_chunk(jobs: Sequence[ClaimedJob]) -> ClaimedJob:
+    """Returns the job that stands for these jobs of one call."""
+    return structs.replace(jobs[0], _chunk=tuple(jobs))
 
 
 class Outcome(StrEnum):

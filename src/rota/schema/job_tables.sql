@@ -178,8 +178,8 @@ CREATE INDEX open_jobs_turn ON :"schema".open_jobs (kind, tenant COLLATE "C", pr
 CREATE INDEX open_jobs_generation ON :"schema".open_jobs (kind, coalesce(lease_generation, 0))
     WHERE state = 'leased' AND counted;
 
--- ## Chunk tasks
---   chunk_id, chunk_size       The first job of the chunk with which it was last claimed, and that chunk's number of jobs.
+-- ## Chunk tasks (chunks.sql)
+--   chunk_id, chunk_size       While it is leased: a random id that the jobs of its chunk share, and their number.
 --   chunk_max                  The size of its largest next chunk, after a call has failed. Null: the task's size.
 
 -- ## Deploys

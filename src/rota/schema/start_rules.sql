@@ -130,7 +130,7 @@ BEGIN
 END
 $$;
 
--- Counts the leases of a kind for its fleet limit and, with `per_tenant`, for its tenant limit. `generation` is the one
+-- Counts the calls of a kind for its fleet limit and, with `per_tenant`, for its tenant limit. `generation` is the one
 -- that new leases get, `in_use` has those with leases, and `awaits` says whether a job waits for another's result.
 -- The caller holds the kind's advisory lock.
 CREATE FUNCTION :"schema".count_running(
@@ -167,16 +167,16 @@ BEGIN
     SELECT coalesce(array_agg(written.id), '{}') INTO freed FROM written;
     WITH held AS MATERIALIZED (
         SELECT one.* FROM unnest(lows) AS g(low) CROSS JOIN LATERAL (
-            SELECT o.id <> ALL (freed) AS live, o.tenant, o.lease_generation, o.awaited_results
+            SELECT o.id <> ALL (freed) AS live, o.tenant, o.lease_generation, o.awaited_results, o.chunk_id
             FROM :"schema".open_jobs AS o
             WHERE o.state = 'leased' AND o.counted AND o.kind = of_kind
               AND coalesce(o.lease_generation, 0) BETWEEN g.low AND g.low + span
             ORDER BY coalesce(o.lease_generation, 0) OFFSET 0
         ) AS one
     )
-    SELECT count(*) FILTER (WHERE held.live),
+    SELECT (SELECT :count_calls(held) FROM held WHERE held.live),
            (SELECT jsonb_object_agg(one.tenant, one.jobs)
-            FROM (SELECT held.tenant, count(*) AS jobs FROM held
+            FROM (SELECT held.tenant, :count_calls(held) AS jobs FROM held
                   WHERE per_tenant AND held.live AND held.tenant <> '' GROUP BY held.tenant) AS one),
            array_agg(DISTINCT held.lease_generation), bool_or(held.awaited_results <> '{}')
     INTO jobs, by_tenant, in_use, awaits FROM held;

@@ -183,3 +183,38 @@
 :arrived_and_ended =
     (SELECT coalesce(kinds, '{}') FROM arrived),
     coalesce(:"schema".succeed_with_claim($success_ids, $success_results, $holder), '{}')
+
+-- In claim_chunks(): the first `most` jobs (null: all) that the worker may claim, of one tenant or, for '', of all. They
+-- come in the order of the claim, from the cursors on.
+:chunk_candidates(tenant, lowest, most) =
+    (:chunk_scan(false, {tenant} = '', {lowest}, true) LIMIT {most})
+    UNION ALL
+    (:chunk_scan(true, {tenant} <> '', {lowest}, o.tenant COLLATE "C" = whose) LIMIT {most})
+
+:chunk_scan(by_tenant, applies, lowest, condition) =
+    SELECT due.*
+    FROM :"schema".due_priorities(of_kind, {lowest}, clock, priorities, 1, cardinality(priorities), {by_tenant}, whose) AS level
+    CROSS JOIN LATERAL (
+        SELECT o.id, coalesce(o.tenant, '') AS tenant, o.priority, o.run_after, o.chunk_max, o.expires_at
+        FROM :"schema".open_jobs AS o
+        WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority AND {condition}
+          AND o.run_after <= upper(span) AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
+          AND CASE WHEN o.tenant = ANY (paused) THEN :"schema".passes_pause(o.id, o.tenant_from, pausers) ELSE true END
+          AND (o.run_after, o.id) >= (greatest(times[level.mark], lower(span)),
+                                      coalesce(after_ids[level.mark], '00000000-0000-0000-0000-000000000000'))
+        ORDER BY o.run_after, o.id OFFSET 0
+    ) AS due
+    WHERE {applies}
+
+-- Locks one of those jobs, unless it has changed since.
+:lock_candidate(job) =
+    SELECT o.id, o.run_after, o.expires_at, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
+    WHERE o.id = {job}.id AND o.state || o.place = 'queuedworker' AND o.run_after <= clock
+      AND o.chunk_max IS NOT DISTINCT FROM {job}.chunk_max AND coalesce(o.tenant, '') = {job}.tenant
+      AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
+    FOR UPDATE SKIP LOCKED
+
+-- An aggregate: when these jobs stop waiting for others. EXPIRY_MARGIN_S in Python has the same five seconds.
+:ripens_at(job) =
+    CASE WHEN count(*) >= size OR min({job}.expires_at) < min({job}.run_after) + wait + interval '5 s' THEN '-infinity'
+         ELSE min({job}.run_after) + wait END

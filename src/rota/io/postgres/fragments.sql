@@ -109,6 +109,10 @@
 :payload_bytes =
     pg_column_size(CASE WHEN pg_column_compression(o.payload) IS NULL THEN o.payload ELSE o.payload #> '{}' END)
 
+-- An aggregate: the number of calls that these running jobs make, which is what limits count. A chunk is one call.
+:count_calls(job) =
+    (count(*) - count({job}.chunk_id) + count(DISTINCT {job}.chunk_id))
+
 -- Whether no pause of its tenant holds the job o.
 :tenant_not_paused(now) =
     (o.tenant IS NULL OR o.tenant <> ALL ((SELECT :"schema".paused_tenants({now}))::text[])

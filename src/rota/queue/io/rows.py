@@ -5,7 +5,8 @@ A tuple of parameters is in the order of its statement's header. This module doe
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
-from operator import itemgetter, neg
+from itertools import groupby
+from operator import attrgetter, itemgetter, neg
 from typing import Any, Final
 
 import msgspec
@@ -15,7 +16,7 @@ from rota.model.ids import BatchId, Holder, JobId
 from rota.model.lease import Lease
 from rota.queue.arguments.metadata import as_revoked
 from rota.queue.failures import Failure
-from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, failure_to_store
+from rota.queue.job import ClaimedJob, Finish, JobRow, NewJob, Outcome, Scope, State, Swept, as_chunk, failure_to_store
 from rota.queue.new_job import size_of, values_of
 from rota.queue.payloads.noted import NotedJson, noted, notes_of, with_its_notes
 
@@ -205,6 +206,13 @@ def claimed_jobs(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
         strict=True,
     )
     return list(map(itemgetter(-1), sorted(zip(map(neg, priorities), due, ids, jobs, strict=True))))
+
+
+def claimed_chunks(rows: Iterable[Sequence[Any]]) -> list[ClaimedJob]:
+    """Converts the jobs of claim_chunks.sql, which returns one chunk after another, to the first job of each chunk."""
+    job_columns, chunk_id = itemgetter(slice(-3)), itemgetter(-3)
+    chunks = [as_chunk(claimed_jobs(map(job_columns, own))) for _, own in groupby(rows, chunk_id)]
+    return sorted(chunks, key=attrgetter("order"))
 
 
 def result_from_row(row: Mapping[str, Any]) -> str | None:

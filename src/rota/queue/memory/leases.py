@@ -21,6 +21,7 @@ from rota.queue.crashes import INTERRUPTED, NOT_REPEATED, CrashRecord
 from rota.queue.failures import Failure
 from rota.queue.history.tries import EndReason, TryEnd
 from rota.queue.job import (
+    ChunkClaim,
     ClaimedJob,
     ClaimRequest,
     Finish,
@@ -30,6 +31,7 @@ from rota.queue.job import (
     Scope,
     State,
     as_cancelled,
+    as_chunk,
     as_first_try,
     failure_to_store,
 )
@@ -48,6 +50,7 @@ from rota.queue.memory.steps import MemorySteps
 from rota.queue.payloads.codec import encode
 from rota.queue.payloads.noted import notes_of, with_its_notes
 from rota.queue.progress import are_ended, step_of, steps_before
+lazy from rota.queue.memory.chunks import in_turns, ripe_chunks
 
 PREFETCH_MARK: Final = timedelta(microseconds=1)
 """How far the heartbeat of a prefetched job precedes its claim, until its lease is first renewed."""
@@ -124,16 +127,58 @@ class MemoryLeases:
             claimed += jobs
         return sorted(claimed, key=lambda job: job.order)
 
-    def _within_limits(self, request: ClaimRequest, marks: Sequence[ClaimCursor], at: datetime) -> list[JobRow]:
-        """Chooses the due jobs that the limits of their kind allow to start."""
+    def claim_chunks(
+        self, request: ClaimRequest, *, holder: Holder, marks: Sequence[ClaimCursor] = (), now: datetime | None = None
+    ) -> ChunkClaim:
+        """Like `claim_turns`, for one chunk task. It ignores the cursors, which only save time."""
+        assert request.chunking is not None, f"{request.kind} is not a chunk task"
+        at = self._rows.time(now)
         limits = request.limits
+        due = self._due(structs.replace(request, lowest=None), at)
+        chunks, ripens_at = ripe_chunks(due, request.chunking, chunk_max=self._rows.chunk_max, at=at)
+        if request.lowest is not None:
+            chunks = [rows for rows in chunks if rows[0].priority >= request.lowest]
         live = self._live(request.kind, at)
+        if limits.by_turns:
+            tenants = Counter(row.tenant or "" for row in live)
+            chunks = in_turns(chunks, after=request.after, tenant_limit=limits.tenant, live=tenants)
+
+        claimed = []
+        for rows in chunks[: self._capacity(request, live, at)]:
+            jobs = [self._lease(row, request, holder, at) for row in rows]
+            leases = tuple(job.lease for job in jobs)
+            self._rows.chunks.update({job.id: leases for job in jobs})
+            if limits.limits_concurrency:
+                self._rows.counted.update(job.id for job in jobs)
+            claimed.append(as_chunk(jobs))
+        if limits.rate is not None:
+            self._starts.add(request.kind, limits.rate, at, len(claimed))
+        ripens_in_s = None if ripens_at is None else (ripens_at - at).total_seconds()
+        return ChunkClaim(sorted(claimed, key=lambda job: job.order), ripens_in_s)
+
+    def take_start(self, kind: str, rate: Rate, *, now: datetime | None = None) -> bool:
+        """Counts one more call of a chunk task against its rate limit. Returns False if that has no room."""
+        at = self._rows.time(now)
+        if self._starts.capacity(kind, rate, at) <= 0:
+            return False
+        self._starts.add(kind, rate, at, 1)
+        return True
+
+    def _capacity(self, request: ClaimRequest, live: Sequence[JobRow], at: datetime) -> int:
+        """Returns how many calls may start, by the free slots and the kind's fleet and rate limits."""
+        limits = request.limits
         capacity = request.free
         if limits.fleet is not None:
             capacity = min(capacity, limits.fleet - len(live))
         if limits.rate is not None:
             capacity = min(capacity, self._starts.capacity(request.kind, limits.rate, at))
-        capacity = max(capacity, 0)
+        return max(capacity, 0)
+
+    def _within_limits(self, request: ClaimRequest, marks: Sequence[ClaimCursor], at: datetime) -> list[JobRow]:
+        """Chooses the due jobs that the limits of their kind allow to start."""
+        limits = request.limits
+        live = self._live(request.kind, at)
+        capacity = self._capacity(request, live, at)
         due = [row for row in self._due(request, at) if not is_before(row, marks, at, by_turns=limits.by_turns)]
         if limits.by_turns:
             tenants = Counter(row.tenant or "" for row in live)
@@ -158,12 +203,16 @@ class MemoryLeases:
         return True
 
     def unstart(self, leases: Iterable[Lease], *, per_s: float) -> list[JobId]:
-        """Refunds the rate limit for jobs that were claimed but never started, once each, and returns their ids."""
+        """Refunds the rate limit for jobs that were claimed but never started, once each, and returns their ids.
+
+        The start of a chunk is refunded with the last of its jobs, if all of them are given.
+        """
         refunded = []
         for lease in sorted(leases):
             row = self._rows.leased(lease)
             if row is not None and row.started_at is not None:
-                if per_s:
+                others = {one.job_id for one in self._rows.chunks.get(row.id, ())} - {row.id}
+                if per_s and others.issubset(refunded):
                     self._starts.refund(row.kind, Rate(1, per_s), row.started_at)
                 self._rows.write(row, started_at=None)
                 self._rows.crashes[row.id].once_epoch = None
@@ -260,6 +309,7 @@ class MemoryLeases:
             self._steps.clear_for_again(row.id)
             self._rows.again_progress[row.id] = progress
             self._rows.crashes.pop(row.id, None)
+            self._rows.chunk_max.pop(row.id, None)
             tries = 0
             error = None
         else:
@@ -295,9 +345,9 @@ class MemoryLeases:
         ordered = sorted(releases, key=lambda release: release.lease)
         ordered, over = unknown_arguments.after_waiting(ordered, self._time_unknown(ordered, at))
         written = self.finish(over, now=at)
+        for per_s in {one.unstart_s for one in ordered if one.unstart_s is not None}:
+            self.unstart([one.lease for one in ordered if one.unstart_s == per_s], per_s=per_s)
         for release in ordered:
-            if release.unstart_s is not None:
-                self.unstart([release.lease], per_s=release.unstart_s)
             row = self._rows.leased(release.lease)
             if row is not None:
                 written[row.id] = self._release_one(row, self._with_valid_progress(row, release), at)
@@ -331,6 +381,8 @@ class MemoryLeases:
             self._batches.end_job(row, state, at, tries=tries, last_error=error, progress=progress)
             return state
 
+        if release.chunk_max is not None:
+            self._rows.chunk_max[row.id] = release.chunk_max
         # It is due after its delay or when one of its steps can continue, whichever comes first.
         due_times = []
         if release.wait_s is not None:
@@ -451,8 +503,9 @@ class MemoryLeases:
         return [row for row in rows if row.state is State.LEASED]
 
     def _live(self, kind: str, at: datetime) -> list[JobRow]:
-        """Returns the counted jobs of a kind whose leases have not expired."""
-        return [row for row in self._counted() if row.kind == kind and lease_end(row) > at]
+        """Returns the counted jobs of a kind whose leases have not expired, but only one of each chunk."""
+        rows = [row for row in self._counted() if row.kind == kind and lease_end(row) > at]
+        return list({self._rows.chunks.get(row.id, row.id): row for row in rows}.values())
 
     def _after_redelivery(self, finish: Finish, row: JobRow) -> JobRow:
         """Adds a try and allows another start, if the completion is a retry with a new payload."""
@@ -479,6 +532,7 @@ class MemoryLeases:
     def _requeue(self, row: JobRow, at: datetime, finish: Finish | None = None, **changes: Any) -> None:
         """Requeues a leased job. If a queued duplicate does its work, it waits for that."""
         twin = self._rows.queued_duplicate(row, again=changes.get("again", False))
+        self._rows.chunks.pop(row.id, None)
         self._rows.requeue(row, at, **changes)
         if twin:
             self._enqueuer.duplicates.hand_over(row, twin, finish, at)

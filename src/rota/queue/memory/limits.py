@@ -43,7 +43,7 @@ def by_turns(
             del queue[free:]
 
     # Each tenant gets one job in the first round. Later rounds split the remaining capacity evenly.
-    waiting = [tenant for tenant in _turn_order(queues, after) if queues.get(tenant)]
+    waiting = [tenant for tenant in turn_order(queues, after) if queues.get(tenant)]
     taken: list[JobRow] = []
     share = 1
     while waiting and len(taken) < capacity:
@@ -59,7 +59,7 @@ def by_turns(
     return taken
 
 
-def _turn_order(tenants: Iterable[str | None], after: str | None) -> list[str | None]:
+def turn_order(tenants: Iterable[str | None], after: str | None) -> list[str | None]:
     """Orders the tenants by name, starting after `after` and wrapping around. None comes before the first name."""
     named = sorted(tenant for tenant in tenants if tenant is not None)
     last_served = after or ""

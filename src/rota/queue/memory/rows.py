@@ -43,6 +43,8 @@ class MemoryRows:
         ended: All other jobs.
         forever: The job that was enqueued under each forever-scope key.
         counted: The jobs whose last claim counts towards a fleet or tenant limit.
+        chunks: For each leased job of a chunk task, the leases of its chunk.
+        chunk_max: As in the column of that name.
         crashes: The crash records of the open jobs.
         compensating: The jobs that compensate after a cancellation.
         handling_errors: Those whose latest step call cleans up after another error.
@@ -74,6 +76,8 @@ class MemoryRows:
         self.ended: dict[JobId, JobRow] = {}
         self.forever: dict[str, JobId] = {}
         self.counted: set[JobId] = set()
+        self.chunks: dict[JobId, tuple[Lease, ...]] = {}
+        self.chunk_max: dict[JobId, int] = {}
         self.crashes: defaultdict[JobId, CrashRecord] = defaultdict(CrashRecord)
         self.compensating: set[JobId] = set()
         self.handling_errors: set[JobId] = set()
@@ -168,6 +172,8 @@ class MemoryRows:
         self.handling_errors.discard(job_id)
         self._again_epochs.pop(job_id, None)
         self.crashes.pop(job_id, None)
+        self.chunks.pop(job_id, None)
+        self.chunk_max.pop(job_id, None)
         self.counted.discard(job_id)  # If it is retried, no claim has counted it yet.
 
     def note_progress(self, job_id: JobId, step: int | None) -> None:

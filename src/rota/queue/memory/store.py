@@ -93,6 +93,8 @@ class MemoryStore:
 
         self.claim = leases.claim
         self.claim_turns = leases.claim_turns
+        self.claim_chunks = leases.claim_chunks
+        self.take_start = leases.take_start
         self.await_result = leases.await_result
         self.record_start = leases.record_start
         self.renew = leases.renew

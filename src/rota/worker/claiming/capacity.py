@@ -151,7 +151,9 @@ class Slots:
         if not free:
             return None
         running = self.running.get(name, 0)
-        return ClaimRequest(name, free, kind.lease_s, kind.max_tries, lowest, kind.limits, running=running)
+        return ClaimRequest(
+            name, free, kind.lease_s, kind.max_tries, lowest, kind.limits, running=running, chunking=kind.chunking
+        )
 
     def requests(self, names: Iterable[str]) -> list[ClaimRequest]:
         """Returns the requests of those kinds that have room."""

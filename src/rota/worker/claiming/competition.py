@@ -152,7 +152,7 @@ class Competition:
             keeps_searching = self._searching and self.wanted(enough=1, without={*self._skipped, *returning})
             if not keeps_searching:
                 not_due = self._skipped - self.due.highest.keys()
-                self._skipped = {name for name in not_due if slots.kinds[name].limits}
+                self._skipped = {name for name in not_due if slots.kinds[name].limits or slots.kinds[name].chunking}
         competing = slots.sharing
         if self._skipped or returning:
             competing = competing.difference(self._skipped, returning)
@@ -168,9 +168,9 @@ class Competition:
             requests = self.prefetcher.extend(requests, among=kinds, now=now)
         else:
             requests = self.prefetcher.spread(requests, self.due.highest, now=now)
-        # Prefetched jobs end in batches anyway, and a claim for fleet-wide limits may wait for a lock.
+        # Prefetched jobs end in batches anyway, and a claim for fleet-wide limits or chunks may wait for a lock.
         prefetches = any([one.prefetch for one in requests])
-        may_wait = any([one.limits for one in requests if one.limits is not NO_LIMITS])
+        may_wait = any([one.chunking or one.limits for one in requests if one.chunking or one.limits is not NO_LIMITS])
         return Claim(requests, places, completes=not (prefetches or may_wait))
 
     def _within_cpus(self, requests: Sequence[ClaimRequest], places: int) -> Sequence[ClaimRequest]:
@@ -285,7 +285,7 @@ class Refills:
     def _is_unlimited(self, name: str) -> bool:
         slots = self._slots
         kind = slots.kinds[name]
-        return slots.accepts(name) and not (kind.limits or kind.cpu_bound or name in slots.allowances)
+        return slots.accepts(name) and not (kind.limits or kind.chunking or kind.cpu_bound or name in slots.allowances)
 
     def record(self, claim: Claim, *, sent_at: float, now: float) -> None:
         """Records how long a claim has taken."""

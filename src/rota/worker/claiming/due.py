@@ -39,6 +39,11 @@ class DueJobs:
         """Marks a kind later, unless that is already planned for the same reason."""
         self.next_recheck_at = min(self.next_recheck_at, self._rechecks.setdefault((kind, reason), at))
 
+    def ripens_at(self, at: float, kind: str) -> None:
+        """Marks a chunk task when its first waiting chunk may start. This replaces the time of an earlier claim."""
+        self._rechecks.pop((kind, "chunk"), None)
+        self.mark_at(at, kind, "chunk")
+
     def recheck(self, now: float) -> None:
         """Marks the kinds whose time has come."""
         self.mark([kind for (kind, _), at in self._rechecks.items() if at <= now])

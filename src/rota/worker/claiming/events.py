@@ -98,6 +98,13 @@ class BecameDue(Struct, frozen=True):
     kinds: Collection[str]
 
 
+class ChunkRipens(Struct, frozen=True):
+    """A chunk task has jobs that the claim in flight has left, and that may be claimed in so many seconds."""
+
+    kind: str
+    in_s: float
+
+
 class Notified(Struct, frozen=True):
     """The database has announced a job, or the worker polls for the kinds that it has muted."""
 
@@ -173,6 +180,6 @@ PolicyQuery = CheckPrefetch
 Statement = Claim | Subscribe | Disown | PolicyQuery
 Command = Start | GiveBack | Relay | Admit | Continue
 _Reply = Replied | Failed
-_Hint = BecameDue | Notified | Written | Polled | JobsChosen | TimerFired
+_Hint = BecameDue | ChunkRipens | Notified | Written | Polled | JobsChosen | TimerFired
 _HeldChange = Ended | WaitBegan | SlotWanted | WaitEnded | UnknownWaitsChanged
 Event = _Reply | _Hint | _HeldChange | KindChanged | IntakeChanged

@@ -28,7 +28,8 @@ class LookAhead:
 
     def applies_to(self, kind: str) -> bool:
         """Returns whether a kind's jobs lend their slots. A stated limit or concurrency counts waiting jobs too."""
-        return self._slots.kinds[kind].has_default_limit and kind not in self._slots.budget.kinds
+        settings = self._slots.kinds[kind]
+        return settings.has_default_limit and not settings.chunking and kind not in self._slots.budget.kinds
 
     def wanted(self, kind: str) -> int:
         """Returns how many jobs of a kind could start in lent slots, once ordinary claims have no room."""

@@ -80,7 +80,9 @@ def claim(share: ExecShare, *, slots: Slots, due: Mapping[str, float]) -> Claim 
     if (first := bisect_left(levels, 1, key=free_from)) == len(levels):
         return None
     kind, lowest = slots.kinds[name], levels[first]
-    request = ClaimRequest(name, free_from(lowest), kind.lease_s, kind.max_tries, lowest, kind.limits)
+    request = ClaimRequest(
+        name, free_from(lowest), kind.lease_s, kind.max_tries, lowest, kind.limits, chunking=kind.chunking
+    )
     if name not in slots.sharing:
         return Claim([request])
     # These kinds cannot overtake, and the job would take their next place in the budget.

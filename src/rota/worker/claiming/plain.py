@@ -44,18 +44,21 @@ class PlainClaims:
         """Returns the kinds that may have due jobs, in one group for each statement.
 
         Kinds with fleet-wide limits have a statement of their own, so that the others do not pay for those limits.
+        So has each chunk task.
         """
         slots = self._slots
-        unlimited, limited, webhooks = [], [], []
+        unlimited, limited, webhooks, chunk_tasks = [], [], [], []
         names = [name for name in self._due.highest if name not in without]
         for name in sorted(names, key=slots.line.__getitem__):
             if name == WEBHOOK_KIND:
                 webhooks.append(name)
+            elif slots.kinds[name].chunking:
+                chunk_tasks.append([name])
             elif slots.kinds[name].limits:
                 limited.append(name)
             else:
                 unlimited.append(name)
-        return [group for group in (unlimited, limited, webhooks) if group]
+        return [group for group in (unlimited, limited, *chunk_tasks, webhooks) if group]
 
     def claim(self, names: Sequence[str], *, now: float) -> Claim | None:
         """Returns the claim for a group of kinds, or None if none of them has room."""

@@ -137,6 +137,8 @@ class Planner:
                 self._unknown_waits_changed(event.count)
             case events.JobsChosen():
                 self._causes.add("hint")
+            case events.ChunkRipens():
+                self._chunk_ripens(event, now)
             case events.Failed():
                 self._failed()
             case _:
@@ -348,9 +350,19 @@ class Planner:
             if part in ("anyone", "named", "full"):
                 self.policy.behind(now)
 
+    def _chunk_ripens(self, event: events.ChunkRipens, now: float) -> None:
+        if event.in_s > 0:
+            self._due.ripens_at(now + event.in_s, event.kind)
+        else:
+            self._mark_due([event.kind])
+
     def _relay(self, now: float) -> list[Command]:
         offers = self._wake_ups.offers
         kinds = offers.take_overdue(self.slots.is_full, now=now)
+        # Jobs that wait for a chunk to fill stay due, so idle workers would pass them to each other in a loop.
+        if kept := [kind for kind in kinds if self.slots.kinds[kind].chunking and not self.slots.is_full(kind)]:
+            self._mark_due(kept)
+            kinds = [kind for kind in kinds if kind not in kept]
         self.wake_at = min(self.wake_at, offers.next_relay_at())
         commands: list[Command] = [events.Relay(kinds)] if kinds else []
         if self._keyed.intersection(kinds):

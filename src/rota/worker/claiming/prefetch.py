@@ -90,6 +90,8 @@ class Prefetcher:
 
     def _is_allowed(self, name: str) -> bool:
         kind = self.slots.kinds[name]
+        if kind.chunking:
+            return False
         # A waiting job would take a share of these limits from a job that could run.
         if kind.limits or kind.cpu_bound or kind.exec or name in self.slots.allowances or name == WEBHOOK_KIND:
             return False

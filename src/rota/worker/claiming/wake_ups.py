@@ -93,7 +93,8 @@ class WakeUps:
         """Records a claim, whose jobs are given by kind."""
         for request in requests:
             kind = request.kind
-            self.muting.claimed[kind] += len(jobs.get(kind, ()))
+            own = jobs.get(kind, ())
+            self.muting.claimed[kind] += sum([len(job._chunk or ()) for job in own]) if request.chunking else len(own)
             if kind in self.offers.open and kind not in self._due.highest:
                 self.offers.caught_up(kind, sent_at=sent_at)
 

@@ -15,6 +15,7 @@ from rota.model.lease import Lease
 from rota.queue.arguments.validation import PRIORITY_MIN
 from rota.queue.claims.kind_groups import KindGroups
 from rota.queue.io.rows import (
+    claimed_chunks,
     claimed_jobs,
     finish_parameters,
     many_finishes,
@@ -22,6 +23,7 @@ from rota.queue.io.rows import (
 )
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import (
+    ChunkClaim,
     ClaimedJob,
     ClaimRequest,
     Finish,
@@ -29,7 +31,7 @@ from rota.queue.job import (
     Release,
     SharedClaim,
 )
-from rota.queue.limits import NO_LIMITS
+from rota.queue.limits import NO_LIMITS, Rate
 from rota.queue.payloads.noted import NotedJson
 lazy from rota.queue.claims.claim_cursor import ClaimCursor, QueueHead
 lazy from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
@@ -83,6 +85,48 @@ class Claims(StorePart):
         """Like `claim`, for kinds with a fleet limit, a tenant limit, a rate limit or round-robin among tenants."""
         parameters = self._claim_parameters(asks, marks, holder, now)
         return claimed_jobs(await self._sql.fetch("claim_turns.sql", **parameters, **_limit_columns(asks, marks)))
+
+    async def claim_chunks(
+        self, request: ClaimRequest, *, holder: Holder, marks: Sequence[ClaimCursor] = (), now: datetime | None = None
+    ) -> ChunkClaim:
+        """Like `claim_turns`, for one chunk task. Each slot gets a chunk.
+
+        A chunk has the next job and the following ones of the same tenant and `chunk_max`. If it is not full, it waits
+        until its oldest job has been due for `wait_s`, unless it has a `chunk_max` or a job with a near deadline.
+        """
+        assert request.chunking is not None, f"{request.kind} is not a chunk task"
+        limits = request.limits
+        cursors = dict(cursor_columns(() if limits.by_turns else marks))
+        del cursors["cursors"]
+        *rows, summary = await self._sql.fetch(
+            "claim_chunks.sql",
+            kind=request.kind,
+            free=request.free,
+            size=request.chunking.size,
+            wait_s=request.chunking.wait_s,
+            lease_s=request.lease_s,
+            max_tries=request.max_tries,
+            lowest=request.lowest,
+            fleet_limit=limits.fleet,
+            tenant_limit=limits.tenant,
+            round_robin=limits.by_turns,
+            last_tenant=request.after,
+            rate_count=limits.rate and limits.rate.count,
+            rate_window_s=limits.rate and limits.rate.per_s,
+            holder=holder,
+            now=now,
+            queues=self.served.queues,
+            guests=self.served.guests,
+            **cursors,
+        )
+        return ChunkClaim(claimed_chunks(rows), summary["ripens_in_s"], summary["is_cut_short"])
+
+    async def take_start(self, kind: str, rate: Rate, *, now: datetime | None = None) -> bool:
+        """Counts one more call of a chunk task against its rate limit. Returns False if that has no room."""
+        (row,) = await self._sql.fetch(
+            "take_start.sql", kind=kind, rate_count=rate.count, rate_window_s=rate.per_s, now=now
+        )
+        return bool(row["is_taken"])
 
     async def claim_shared(
         self,

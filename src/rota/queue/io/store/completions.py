@@ -103,6 +103,7 @@ class Requeue(NamedTuple):
     progress_step: int | None = None
     end_reason: EndReason = EndReason.OTHER
     progress_after: bytes | None = None
+    chunk_max: int | None = None
 
 
 class Completions(Enqueueing, Fleet):
@@ -317,6 +318,7 @@ class Completions(Enqueueing, Fleet):
                 progress_step=one.progress_step,
                 progress_after=one.progress_after,
                 end_reason=one.end_reason,
+                chunk_max=one.chunk_max,
             )
             for one in ordered
         ]
@@ -356,6 +358,7 @@ class Completions(Enqueueing, Fleet):
             "queues": null_if_all([entry.queue for entry in batch], None),
             "payloads": null_if_all([entry.payload for entry in batch], None),
             "notes": notes_column([entry.payload for entry in batch]),
+            "chunk_max": null_if_all([entry.chunk_max for entry in batch], None),
             "tries_kept": TRIES_KEPT,
             "holder": self.holder,
             "now": now,

@@ -70,7 +70,10 @@ class StatsRecorder:
             now = time.time() + self._ahead_s
             waits = self._waits
             for job in jobs:
-                waits[job.kind].append(now - job.run_after_unix)
+                if job._chunk:
+                    waits[job.kind].extend([now - one.run_after_unix for one in job._chunk])
+                else:
+                    waits[job.kind].append(now - job.run_after_unix)
 
     def ran(self, kind: str, seconds: float) -> None:
         """Records how long a handler ran."""

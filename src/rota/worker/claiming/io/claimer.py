@@ -30,6 +30,7 @@ from rota.worker.claiming.capacity import may_be_cut_short
 from rota.worker.claiming.events import Claim
 from rota.worker.claiming.queue_turns import LOOKUP_QUEUES, QueueTurns, in_claim_order
 from rota.worker.io.built_in import BuiltIn
+lazy from rota.worker.claiming.io.chunk_claimer import ChunkClaimer, for_places
 
 SWEEP_WAIT_S: Final = 5.0
 """How long a worker delays its sweep while it is about to release or complete jobs whose leases have expired."""
@@ -56,6 +57,8 @@ class Claimer:
 
     Attributes:
         on_due: Receives the kinds that may have more jobs than the claim in flight will show.
+        on_chunk_due: Receives a chunk task, and the seconds until it has a further chunk to claim.
+        is_burst: Whether chunks start without waiting for more jobs. Set it before the first claim.
     """
 
     def __init__(
@@ -75,6 +78,8 @@ class Claimer:
         self._in_flight: tuple[Claim, float] | None = None
         self._sweeps_at: float | None = None
         self.on_due: Callable[[list[str]], None] = lambda _: None
+        self.on_chunk_due: Callable[[str, float], None] = lambda _kind, _in_s: None
+        self.is_burst = False
         self._numbers = count(secrets.randbits(62))
         """The numbers of refills. A requeued job keeps its number, so no two workers may use the same."""
         self._lost: dict[int, float] = {}
@@ -104,6 +109,7 @@ class Claimer:
         self._queue_turns = QueueTurns(default_queues, queues, ordered=self.store.served.ordered)
         self._cursors = ClaimCursors(always=() if queues is None else (0,))
         self._tenant_cursors: defaultdict[str, TurnCursors] = defaultdict(TurnCursors)
+        self._chunks: ChunkClaimer | None = None
 
     async def run(self, claim: Claim, successes: Sequence[Finish] = ()) -> SharedClaim | list[ClaimedJob]:
         """Runs a claim with the statement that its kinds need. The jobs are in the order in which they start."""
@@ -118,6 +124,8 @@ class Claimer:
                 await self._count_leases()
             if claim.chosen:
                 return await self.store._claim_chosen(claim.requests[0], claim.chosen, holder=self.holder)
+            if claim.places is None and claim.requests[0].chunking:
+                return await self._chunk_claimer().take(claim.requests[0])
             if self._queue_turns.needs_lookup(claim.requests, now=now):
                 await self._look_up_queues(of_all=claim.in_order)
             if claim.places is None:
@@ -127,6 +135,13 @@ class Claimer:
             return await self._share(claim, claim.places, successes)
         finally:
             self._in_flight = None
+
+    def _chunk_claimer(self) -> ChunkClaimer:
+        if self._chunks is None:
+            self._chunks = ChunkClaimer(
+                self.store, holder=self.holder, on_due=self.on_chunk_due, waits=not self.is_burst
+            )
+        return self._chunks
 
     async def _count_leases(self) -> None:
         kinds = set(self._uncounted)
@@ -198,8 +213,9 @@ class Claimer:
         marks = self._shared_cursors(claim, now=sent_at)
         is_full_scan = claim.is_survey and not marks
         requests, marks = self._prepare(claim.requests, marks, places=places, in_order=claim.in_order, now=sent_at)
+        chunk_requests = [one for one in requests if one.chunking]
         reply = await self.store.claim_shared(
-            requests,
+            [for_places(one) if one.chunking else one for one in requests] if chunk_requests else requests,
             places=places,
             holder=self.holder,
             marks=marks,
@@ -216,6 +232,8 @@ class Claimer:
         served = {job.kind for job in reply.jobs}.difference(with_turns)
         requests = [structs.replace(one, free=0) for one in requests if one.kind in served]
         self._advance(requests, reply.jobs, marks=marks, sent_at=sent_at)
+        if chunk_requests:
+            await self._chunk_claimer().fill_shares(chunk_requests, reply)
         return reply
 
     def _shared_cursors(self, claim: Claim, *, now: float) -> list[ClaimCursor]:
@@ -355,6 +373,8 @@ class Claimer:
         """Makes the next claim of these kinds see the jobs that have been due for so long."""
         due_at = lease_clock() - min(seconds, DELAY_S_MAX)
         for kind in kinds:
+            if self._chunks:
+                self._chunks.returned([kind])
             self._rewinds[kind] = min(due_at, self._rewinds.get(kind, due_at))
 
     def prefer_full_scans(self) -> dict[str, float]:
@@ -376,5 +396,7 @@ class Claimer:
         kinds = list(kinds)
         self._cursors.forget(kinds)
         self._queue_turns.returned(kinds)
+        if self._chunks:
+            self._chunks.returned(kinds)
         for kind in kinds:
             self._tenant_cursors.pop(kind, None)

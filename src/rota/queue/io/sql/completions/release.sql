@@ -19,6 +19,7 @@
 --   Each null to keep the stored value: $waits_s float8[] (for run_after, and so the position in the queue), $reasons
 --   text[] (for last_error), $progress jsonb[], $progress_steps integer[], $queues text[], and $payloads jsonb[] with
 --   their $notes text[]. $progress_after bytea[] is as in renew.sql.
+--   $chunk_max integer[] (null keeps it too, but a job that runs again loses it).
 --   $tries_kept integer (per job), $holder text (null: any holder), $now timestamptz or null, $had_duplicate boolean: a
 --   unique violation has shown that a duplicate was queued, even if it has been cancelled since.
 -- Rows: id, state and batch_id of each job that was written. A job is missing if its lease was lost.
@@ -32,17 +33,18 @@ WITH given AS MATERIALIZED (
            coalesce(g.afresh, false) AS afresh, coalesce($now::timestamptz, now()) AS now,
            g.error_class, g.cause, g.traceback, g.waits_for, coalesce(g.is_first, false) AS is_first, g.queue,
            g.payload, g.notes, g.payload IS NOT NULL AND g.afresh IS NOT TRUE AS redelivers, g.moved_step,
-           coalesce(g.end_reason, 'other') AS end_reason
+           coalesce(g.end_reason, 'other') AS end_reason, g.chunk_max
     FROM unnest($ids::uuid[], $epochs::bigint[], $counted::boolean[], $waits_s::double precision[], $reasons::text[],
                 $progress::jsonb[], $afresh::boolean[], $how::text[], $error_classes::text[], $causes::text[],
                 $tracebacks::text[], $waits_for::jsonb[], $is_first::boolean[], $queues::text[], $payloads::jsonb[],
-                $notes::text[], $progress_steps::integer[], $end_reasons::text[], $progress_after::bytea[])
+                $notes::text[], $progress_steps::integer[], $end_reasons::text[], $progress_after::bytea[],
+                $chunk_max::integer[])
          AS g(id, epoch, counted, wait_s, reason, progress, afresh, how, error_class, cause, traceback, waits_for,
-              is_first, queue, payload, notes, moved_step, end_reason, progress_after)
+              is_first, queue, payload, notes, moved_step, end_reason, progress_after, chunk_max)
 ), held AS MATERIALIZED (
     SELECT given.id, given.epoch, given.wait_s, given.moved, given.now, given.traceback, given.queue, given.payload,
            CASE WHEN given.moved IS NOT NULL THEN given.moved_step END AS moved_step,
-           given.end_reason, given.notes, given.afresh AND NOT locked.fails AS afresh,
+           given.end_reason, given.notes, given.chunk_max, given.afresh AND NOT locked.fails AS afresh,
            given.afresh OR given.how IN ('snoozed', 'yielded', 'suspended') OR locked.progressed AS cleared,
            locked.progressed, locked.continuing_job, given.redelivers,
            locked.continuing_job <> given.id AND (given.payload IS NULL OR locked.replaces) AS is_taken_over,
@@ -106,6 +108,9 @@ WITH given AS MATERIALIZED (
         expires_at = CASE WHEN j.started_at IS NULL THEN j.expires_at END,
         unknown_since = CASE WHEN j.started_at IS NULL THEN j.unknown_since END,
         once_epoch = NULL,
+        chunk_id = NULL,
+        chunk_size = NULL,
+        chunk_max = CASE WHEN NOT held.afresh THEN coalesce(held.chunk_max, j.chunk_max) END,
         redeliveries = CASE WHEN held.redelivers THEN coalesce(j.redeliveries, 0) + 1 ELSE j.redeliveries END,
         max_tries = j.max_tries + held.redelivers::integer,
         released_as = held.released_as,

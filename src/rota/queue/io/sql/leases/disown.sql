@@ -1,5 +1,5 @@
 -- Expires the leases that a worker does not know it holds, because the response to its claim was lost. The next sweep
--- requeues them. The try is not counted, because the job never ran.
+-- requeues them. The try is not counted, because the job never ran, and a chunk is not split.
 -- Leases that have already expired are skipped, so repeating the statement does not subtract a second try. Leases
 -- claimed after $3 are skipped too: the statement may arrive late on an abandoned connection, after the worker has
 -- claimed more jobs.
@@ -12,7 +12,7 @@
 UPDATE :"schema".open_jobs AS j
 SET lease_until = coalesce($4::timestamptz, now()) - interval '1 microsecond',
     grace_until = coalesce($4::timestamptz, now()) - interval '1 microsecond',
-    tries = greatest(j.tries - 1, 0), start_claim = NULL,
+    tries = greatest(j.tries - 1, 0), start_claim = NULL, chunk_size = NULL,
     once_epoch = CASE WHEN j.start_claim = ANY ($5::bigint[]) THEN NULL ELSE j.once_epoch END
 WHERE j.id = ANY (ARRAY(
     SELECT o.id FROM :"schema".open_jobs AS o

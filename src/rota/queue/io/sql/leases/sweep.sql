@@ -8,6 +8,7 @@
 -- A prefetched job (prefetch.sql) whose lease was never renewed may not have started, so its try is not counted.
 -- One that waited in Celery's worker (prefetch_epoch) has not started, so it keeps its deadline and counts no crash.
 -- One whose worker was shutting down (mark_shutdown.sql) counts neither a try nor a crash.
+-- One that shared a call with other jobs counts a crash but no try, and its next chunk is half as large.
 -- Only a worker that runs a job's kind may fail it. Other workers leave a job on its last try leased.
 -- A job with a queued-scope key may have to wait for an uncommitted duplicate, so it is only reported, with the state
 -- leased. The caller then sweeps it separately, with $only_job.
@@ -35,7 +36,7 @@ WITH clock AS MATERIALIZED (
 ), ran_out AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
-           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries,
+           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries, o.chunk_size,
            o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted,
            o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
@@ -49,7 +50,7 @@ WITH clock AS MATERIALIZED (
 ), unanswered AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.tries, o.max_tries, o.lease_until, o.cancel_asked_at,
            o.last_error, o.dedupe_scope, o.started_at, o.heartbeat_at, o.batch_id,
-           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries,
+           o.crashes, o.solo_crashes, o.solo_epoch, o.once_epoch, o.redeliveries, o.chunk_size,
            o.prefetch_epoch = o.lease_epoch AND o.once_epoch IS NULL AS unstarted,
            o.lease_epoch IN (o.prefetch_epoch, o.interrupted_epoch) AND o.once_epoch IS NULL AS excused
     FROM :"schema".open_jobs AS o
@@ -66,7 +67,7 @@ WITH clock AS MATERIALIZED (
                 THEN :"schema".continuing_job(o.id, $had_duplicate::boolean, false) END AS continuing_job,
            CASE WHEN o.once_epoch IS NOT NULL
                 THEN 'The job was interrupted after it had started, and at_most_once forbids another run'
-                WHEN o.excused OR counted.used < coalesce(o.max_tries, 1) THEN NULL
+                WHEN o.excused OR o.chunk_size > 1 OR counted.used < coalesce(o.max_tries, 1) THEN NULL
                 -- Three workers have died with it as their only suspect, or it kills them before they can run it apart.
                 WHEN counted.solo_total >= 3 OR counted.total >= 100
                   OR (o.max_tries = 1 AND o.kind = ANY ($strict::text[]))
@@ -78,17 +79,19 @@ WITH clock AS MATERIALIZED (
                 THEN 'The lease ran out on the last try' END AS failure
     -- Use the rows as they were when locked: a cancellation may have arrived since the statement began.
     FROM (SELECT * FROM ran_out UNION SELECT * FROM unanswered) AS o CROSS JOIN LATERAL (
-        SELECT CASE WHEN o.excused THEN greatest(o.tries - 1, 0) WHEN progressed THEN least(o.tries, 1)
+        SELECT CASE WHEN o.excused OR o.chunk_size > 1 THEN greatest(o.tries - 1, 0) WHEN progressed THEN least(o.tries, 1)
                     ELSE o.tries END AS used,
                CASE WHEN progressed THEN 0 ELSE coalesce(o.crashes, 0) END + (o.excused IS NOT TRUE)::integer AS total,
                CASE WHEN progressed THEN 0 ELSE coalesce(o.solo_crashes, 0) END
-                   + (o.solo_epoch IS NOT DISTINCT FROM o.lease_epoch AND o.excused IS NOT TRUE)::integer AS solo_total
+                   + (o.solo_epoch IS NOT DISTINCT FROM o.lease_epoch AND o.excused IS NOT TRUE
+                      AND coalesce(o.chunk_size, 1) = 1)::integer AS solo_total
         FROM (SELECT :progress_resets(o) AS progressed) AS run
     ) AS counted
 ), over AS MATERIALIZED (
     SELECT o.id, o.kind, o.lease_epoch, o.leased_by, o.lease_until, o.heartbeat_at, o.batch_id,
            CASE WHEN o.unstarted IS NOT TRUE THEN o.started_at END AS started_at,
            o.continuing_job, clock.now, o.total, o.solo_total,
+           CASE WHEN o.chunk_size > 1 AND o.excused IS NOT TRUE THEN (o.chunk_size + 1) / 2 END AS chunk_max,
            CASE WHEN o.once_epoch IS NULL THEN o.used ELSE 1 + coalesce(o.redeliveries, 0) END AS tries,
            CASE WHEN o.once_epoch IS NULL THEN 'LeaseExpired' ELSE 'Interrupted' END AS error_class,
            CASE WHEN $only_job IS NULL AND o.dedupe_scope = 'queued' THEN 'leased'
@@ -118,6 +121,7 @@ WITH clock AS MATERIALIZED (
         expires_at = CASE WHEN over.started_at IS NULL THEN j.expires_at END,
         unknown_since = CASE WHEN over.started_at IS NULL THEN j.unknown_since END,
         crashes = nullif(over.total, 0), solo_crashes = nullif(over.solo_total, 0),
+        chunk_id = NULL, chunk_size = NULL, chunk_max = coalesce(over.chunk_max, j.chunk_max),
         tries = CASE WHEN j.lease_epoch = 1 AND j.heartbeat_at = j.started_at - interval '1 microsecond' THEN 0
                      -- The next claim of a webhook delivery refunds the lost try.
                      WHEN j.kind = 'rota.webhook' THEN j.tries
