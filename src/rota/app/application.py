@@ -890,7 +890,7 @@ class App(Declarations):
         if isinstance(job, Enqueued) and job._task is not None:
             await self._check_task(job)
         if timeout_s != 0 and (running := CURRENT.get()):
-            await self._record_wait(running.job.id, job_id_of(job), has_timeout=timeout_s is not None)
+            await self._record_wait(running.job.lease.job_id, job_id_of(job), has_timeout=timeout_s is not None)
         return await self._backend.result(job_id_of(job), timeout_s=to_seconds(timeout_s))
 
     async def _check_task(self, duplicate: Enqueued) -> None:
@@ -1092,7 +1092,7 @@ class App(Declarations):
         check_pause(note=note, paused_by=paused_by, for_s=for_s)
         store = await self._at_home(tenant)._backend.asked()
         running = CURRENT.get()
-        by_job = running.job.id if running and tenant is not None and running.job.tenant == tenant else None
+        by_job = running.job.lease.job_id if running and tenant is not None and running.job.tenant == tenant else None
         await store.pause(scope, name, note=note, paused_by=paused_by or current_actor(), for_s=for_s, by_job=by_job)
 
     @joining.writes
@@ -1130,7 +1130,9 @@ class App(Declarations):
         """
         key, seconds = checked_hold(key, for_s)
         running = CURRENT.get()
-        await (await self._backend.asked()).hold_key(key, for_s=seconds, by_job=running.job.id if running else None)
+        await (await self._backend.asked()).hold_key(
+            key, for_s=seconds, by_job=running.job.lease.job_id if running else None
+        )
 
     def _scope(
         self, kind: KindOrHandler | None, queue: str | None, tenant: str | None, everything: bool
@@ -1385,7 +1387,9 @@ class SyncApp:
             self._app._backend.wait_for(lambda: self._app._check_task(job))
         if timeout_s != 0 and (running := CURRENT.get()):
             self._app._backend.wait_for(
-                lambda: self._app._record_wait(running.job.id, job_id_of(job), has_timeout=timeout_s is not None)
+                lambda: self._app._record_wait(
+                    running.job.lease.job_id, job_id_of(job), has_timeout=timeout_s is not None
+                )
             )
         return self._app._backend.result_sync(job_id_of(job), timeout_s=to_seconds(timeout_s))
 

@@ -287,7 +287,7 @@ def inheriting(job: NewJob, running: ClaimedJob | None) -> NewJob:
     """Like `with_tenant`, for the tenant of the running job. The new job records where its tenant is from."""
     if running is None or running.tenant is None or job.tenant is not None:
         return with_tenant(job, None)
-    return structs.replace(job, tenant=running.tenant, _tenant_from=running._pausing_job or running.id)
+    return structs.replace(job, tenant=running.tenant, _tenant_from=running._pausing_job or running.lease.job_id)
 
 
 def following(follow_up: NewJob, jobs: Iterable[NewJob]) -> NewJob:

@@ -158,7 +158,7 @@ class Again(_Raisable):
         if _has_payload(self):
             context = CONTEXT.get()
             # The arguments of a direct call, whose ID is zero, are not checked.
-            is_job = context is not None and context.id.int
+            is_job = context is not None and context.job.lease.job_id.int
             vars(self)[_ENCODED] = context._encode_own_payload(self.payload) if is_job else None
 
 

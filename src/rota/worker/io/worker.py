@@ -464,7 +464,7 @@ class Worker:
 
     def _set_burst(self, is_burst: bool) -> None:
         """Sets whether the worker stops when nothing that it could run is due or running. Call it before `run`."""
-        self._registration.is_burst = is_burst
+        self._registration.is_burst = self._claimer.is_burst = is_burst
 
     async def _end_burst(self, pruner: Pruner, webhook_keep_s: KeepS) -> None:
         def is_busy() -> bool:

@@ -41,7 +41,10 @@ async def give_back(target: Target, holder: Holder, *, left: list[JobId]) -> int
     store = Store(database)
     try:
         async with asyncio.timeout(STATEMENTS_S):
-            return await store.disown(holder, known=left, before=await store.clock())
+            # The watchdog knows a call of a chunk task only by its first job.
+            mates = await queue_statements(database).fetch("chunk_mates.sql", holder, left)
+            known = [*left, *(JobId(row["id"]) for row in mates)]
+            return await store.disown(holder, known=known, before=await store.clock())
     finally:
         await database.stop()
 

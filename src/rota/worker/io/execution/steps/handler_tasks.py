@@ -82,7 +82,10 @@ def _create_task(factory: Any, loop: asyncio.AbstractEventLoop, coroutine: Any, 
     if (internal := is_internal(creator)) or factory:
         task = factory(loop, coroutine, **options) if factory else asyncio.Task(coroutine, loop=loop, **options)
     else:
-        source = (parent.stable_hash if isinstance(parent, _Task) else context.job.id.int, crc32(creator.encode()))
+        source = (
+            parent.stable_hash if isinstance(parent, _Task) else context.job.lease.job_id.int,
+            crc32(creator.encode()),
+        )
         count = tasks.counts[source] = tasks.counts.get(source, 0) + 1
         task = _Task(coroutine, hash((*source, count)), loop=loop, **options)
     tasks[task] = Origin(parent, internal)
