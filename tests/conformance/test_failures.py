@@ -137,3 +137,9 @@ async def test_a_loop_of_failure_handlers_ends(queue: Queue):
         for job in await queue.claim():
             await finish(queue, job.lease)
     assert [row.state for row in await queue.rows()] == [State.FAILED] * (1 + CHAIN_MAX)
+
+
+async def test_an_on_failure_job_has_the_priority_that_is_declared_with_it(queue):
+    await queue.call("declare_on_failure", HOLDER, {"work": ("report", 0)})
+    await queue.finish_one(await queue.claim_one(await queue.add(priority=3)), Outcome.FAILED, error="no")
+    assert [row.priority for row in await queue.rows() if row.kind == "report"] == [0]

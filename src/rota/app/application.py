@@ -20,7 +20,6 @@ from rota.formats.durations import Duration, to_seconds
 from rota.io import at_exit, tracing  # noqa: F401 - `at_exit` must precede the program's exit hooks
 from rota.io.postgres import framework, served
 from rota.model.ids import BatchId, JobId
-from rota.queue.arguments.option_names import check_names
 from rota.queue.arguments.validation import checked_option
 from rota.queue.batch_results import BatchResult, check_limit
 from rota.queue.client.io import joining
@@ -44,7 +43,7 @@ from rota.queue.payloads.codec import check_text
 from rota.reflection.lazy_attribute import lazy_attribute
 from rota.settings import Settings
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
-from rota.worker.handlers.job_options import KindOptions
+from rota.worker.handlers.job_options import KindOptions, check_defaults
 from rota.worker.io.execution.current import CURRENT, call_fields, start_connection_wait, tenant_or_inherited
 from rota.worker.io.hooks.registry import Hooks
 lazy from rota.app.compute_clients import ComputeClients
@@ -143,9 +142,7 @@ class App(Declarations):
     ) -> None:
         super().__init__({"dsn": dsn, "schema": schema}, settings)
         self._defaults, self._qualified_names = dict(defaults or {}), qualified_names
-        check_names(self._defaults, known=KindOptions, where="App(defaults=…)", error=SettingsError)
-        if callable(self._defaults.get("on_failure")):
-            raise SettingsError("App(defaults=…) takes on_failure as the name of a task, which the app declares later.")
+        check_defaults(self._defaults)
         self._registry.check_tenant = self._check_follow_up
         self._replacement: Backend | None = None
         self._compute_policy: PolicyFunction | None = None

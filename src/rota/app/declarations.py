@@ -44,7 +44,14 @@ from rota.reflection.introspection import program_stacklevel
 from rota.settings import LIMIT_TABLES, Settings, django_setting
 from rota.tasks.definition import Definition, module_of
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
-from rota.worker.handlers.job_options import RETRY_OPTIONS, HandlerOptions, KindOptions, kind_fields, with_defaults
+from rota.worker.handlers.job_options import (
+    FOR_ENQUEUE,
+    RETRY_OPTIONS,
+    HandlerOptions,
+    KindOptions,
+    kind_fields,
+    with_defaults,
+)
 from rota.worker.handlers.signatures import signature_warning
 from rota.worker.io.hooks.registry import HookDecorators
 lazy from rota.io.host import cpu_count
@@ -67,6 +74,7 @@ lazy from rota.worker.handlers.handler import (
     payload_type_of,
     why_no_timeout,
 )
+lazy from rota.worker.handlers.options_function import declared_options, fixed_priority
 lazy from rota.worker.io.execution.task_handler import HANDLER
 
 KindOrHandler = str | Callable[..., Any]
@@ -135,6 +143,8 @@ class TaskDecorators:
         fields = kind_fields(options)
         fields["on_failure"] = self._on_failure_kind(kind, fields["on_failure"])
         _check_options(kind, fields)
+        payload_type = cache(partial(_payload_type, function, kind, _given_type(fields)))
+        declared = declared_options(kind, options, payload_type) if options.keys() & FOR_ENQUEUE else None
         at_most_once = bool(fields["at_most_once"])
         if at_most_once:
             fields["max_tries"] = None  # The start sets it to 1. Until then, a lost claim may be repeated.
@@ -144,9 +154,9 @@ class TaskDecorators:
         self._definitions[kind] = Definition.of(function)
         self._passes.pop(kind, None)
         self._crons_without_zone.pop(kind, None)
-        payload_type = cache(partial(_payload_type, function, kind, _given_type(fields)))
         no_timeout = why_no_timeout(function, isolation=fields["isolation"])
-        self._registry.add(function, KindRules(kind, payload_type, fields["max_tries"], at_most_once, no_timeout))
+        rules = KindRules(kind, payload_type, fields["max_tries"], at_most_once, no_timeout, declared)
+        self._registry.add(function, rules)
         if fields["payload_type"] is not Any:
             with suppress(AttributeError, TypeError):
                 setattr(getattr(function, "__func__", function), PAYLOAD_TYPE, fields["payload_type"])
@@ -278,7 +288,6 @@ class TaskDecorators:
         minutes: float = 0,
         seconds: Duration = 0,
         name: str | None = None,
-        priority: int = 0,
         first_after_s: Duration | None = None,
         expires: Duration | None = None,
         **options: Unpack[HandlerOptions],
@@ -295,11 +304,11 @@ class TaskDecorators:
             minutes: Minutes of the interval.
             seconds: Seconds of the interval.
             name: The name of the schedule and of its task. The default is the function's name.
-            priority: The priority of its jobs.
             first_after_s: The delay before a new schedule's first run, from 0 seconds to ten years. The default is one
                 interval.
             expires: A run that has not started this long after its due time ends as `expired`.
-            **options: The options of `job`. `limit` defaults to 1.
+            **options: The options of `job`. `limit` is 1 by default. For a task, only `priority`, which its
+                scheduled jobs then have instead of the task's.
 
         Raises:
             SettingsError: The interval or an option is invalid.
@@ -314,7 +323,6 @@ class TaskDecorators:
             Every(interval_s),
             name,
             options,
-            priority=priority,
             expires=expires,
             first_after_s=to_seconds(first_after_s),
         )
@@ -325,7 +333,6 @@ class TaskDecorators:
         *,
         tz: str = _DEFAULT_ZONE,
         name: str | None = None,
-        priority: int = 0,
         expires: Duration | None = None,
         **options: Unpack[HandlerOptions],
     ) -> Callable[[Function], Function]:
@@ -337,9 +344,8 @@ class TaskDecorators:
             tz: The time zone of the schedule, such as `Europe/Berlin`. The default is UTC. If Django's `TIME_ZONE`
                 would give other times, a worker refuses to start without it.
             name: The name of the schedule and of its task. The default is the function's name.
-            priority: The priority of its jobs.
             expires: A run that has not started this long after its due time ends as `expired`.
-            **options: The options of `job`. `limit` defaults to 1.
+            **options: The options of `job`, as for `every`.
 
         Raises:
             SettingsError: The cron expression, the time zone or an option is invalid.
@@ -349,9 +355,7 @@ class TaskDecorators:
                 raise SettingsError(f"A cron schedule has no option {option!r}: write tz={str(value)!r}.")
         schedule = cron_schedule(line, "UTC" if tz is _DEFAULT_ZONE else tz)
         line_without_zone = schedule.line if tz is _DEFAULT_ZONE else None
-        return self._pass(
-            schedule, name, options, priority=priority, expires=expires, line_without_zone=line_without_zone
-        )
+        return self._pass(schedule, name, options, expires=expires, line_without_zone=line_without_zone)
 
     def _pass[Function: Callable[..., Any]](
         self,
@@ -359,17 +363,19 @@ class TaskDecorators:
         name: str | None,
         options: Mapping[str, Any],
         *,
-        priority: int,
         expires: Duration | None,
         first_after_s: float | None = None,
         line_without_zone: str | None = None,
     ) -> Callable[[Function], Function]:
+        own_priority = options.get("priority")
+        options = {option: value for option, value in options.items() if option != "priority"}
+
         def register(function: Function) -> Function:
             is_task = isinstance(function, Task)
             kind = self._task_as_pass(function, name, options) if is_task else str(name or self._default_name(function))
             check_schedule(schedule, name=kind)
-            if not is_number(priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True):
-                raise SettingsError(f"The schedule {kind!r} has priority={priority!r}: use a 32-bit integer.")
+            if own_priority is not None and not is_number(own_priority, -PRIORITY_MAX, PRIORITY_MAX, whole=True):
+                raise SettingsError(f"The schedule {kind!r} has priority={own_priority!r}: use a 32-bit integer.")
             if first_after_s is not None and not is_number(first_after_s, 0, INTERVAL_S_MAX):
                 raise SettingsError(
                     f"The schedule {kind!r} has first_after_s={first_after_s!r}: use 0 seconds or more."
@@ -378,10 +384,17 @@ class TaskDecorators:
             if not is_task:
                 self.job(kind, **{"limit": 1, **options})(function)
                 explain_enqueue(function)
+            of_task = self._fixed_priority(kind, use="scheduled in the code") or 0
+            priority = of_task if own_priority is None else own_priority
             self._add_pass(kind, Declared(str(schedule), priority, first_after_s, expires_s), line_without_zone)
             return function
 
         return register
+
+    def _fixed_priority(self, kind: str, *, use: str) -> int | None:
+        """Returns the priority that a task declares, for a use in which the database creates its jobs."""
+        rules = self._registry.rules_of(kind)
+        return None if rules.declared is None else fixed_priority(rules, use=use)
 
     def _task_as_pass(self, task: Any, name: str | None, options: Mapping[str, Any]) -> str:
         """Checks that a task can run on a schedule, and returns its name."""
@@ -488,6 +501,9 @@ class Declarations(TaskDecorators, HookDecorators):
                 overrides |= {"limit": cpu_count(), "cpu_bound": True}
             if fleet is not None:
                 overrides["limits"] = replace(overrides["limits"], fleet=fleet)
+            if "on_failure" in overrides:
+                use = f"the on_failure of {name!r}"
+                overrides["on_failure_priority"] = self._fixed_priority(overrides["on_failure"], use=use)
             kind = KindSettings(
                 name=name,
                 is_periodic=name in self._passes,

@@ -109,6 +109,10 @@ class OnDuplicate(StrEnum):
     """Replaces its payload and restarts its delay."""
 
 
+REPLACE_RUNNING: Final = "replace_running"
+"""The `dedupe_scope` of a replace key with `cancel_running`."""
+
+
 @dataclass(frozen=True, slots=True)
 class Dedupe:
     """A uniqueness (deduplication) key with its scope. Create one with `open_key` or another `*_key` function.
@@ -119,6 +123,7 @@ class Dedupe:
         twin: What happens to the queued duplicate. Only for the scope `QUEUED`.
         window_s: For `THROTTLE`, the length of the window. For `DEBOUNCE`, the longest total delay.
         wait_s: For `DEBOUNCE`, the delay after each enqueue.
+        cancel_running: For `REPLACE`, whether a job of the key that has started is cancelled.
     """
 
     key: str
@@ -126,10 +131,13 @@ class Dedupe:
     twin: OnDuplicate = OnDuplicate.KEEP
     window_s: float | None = None
     wait_s: float | None = None
+    cancel_running: bool = False
 
     @property
     def word(self) -> str:
-        """The `dedupe_scope` argument of the SQL functions, which combines `scope` and `twin` in one word."""
+        """The `dedupe_scope` argument of the SQL functions, which says in one word how the key works."""
+        if self.cancel_running:
+            return REPLACE_RUNNING
         return self.scope.value if self.twin is OnDuplicate.KEEP else self.twin.value
 
 
@@ -169,13 +177,15 @@ def forever_key(key: str) -> Dedupe:
     return Dedupe(key, Scope.FOREVER)
 
 
-def replace_key(key: str) -> Dedupe:
+def replace_key(key: str, *, cancel_running: bool = False) -> Dedupe:
     """Like `queued_key`, but enqueueing a duplicate replaces the payload of the queued job.
 
     Args:
         key: 1 to 500 characters.
+        cancel_running: Also cancels the job with this key that has started, when the enqueue commits. The new job
+            starts once that one has stopped.
     """
-    return Dedupe(key, Scope.QUEUED, OnDuplicate.REPLACE)
+    return Dedupe(key, Scope.QUEUED, OnDuplicate.REPLACE, cancel_running=bool(cancel_running))
 
 
 def merge_key(key: str) -> Dedupe:

@@ -30,6 +30,7 @@ from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.payload_type import UNDECLARED, PayloadType
 from rota.queue.payloads.scalars import to_builtin
+lazy from rota.queue.declarations.declared_options import DeclaredOptions, overridden
 
 TENANT_MAX: Final = 200
 """The longest tenant name. It is indexed together with the kind, and PostgreSQL limits the size of index entries."""
@@ -105,6 +106,7 @@ class KindRules(Struct, frozen=True):
     max_tries: int | None = None
     at_most_once: bool = False
     why_no_timeout: str | None = None
+    declared: DeclaredOptions | None = None
 
 
 class ExpiredJob(NewJob, frozen=True, gc=False):
@@ -150,6 +152,8 @@ def build_job(
         if isinstance(target, NewJob):
             return _unchanged(target, payload, options)
         target = KindRules(target)
+    if target.declared is not None:
+        return _with_declared(target, target.declared, payload, trace, options)
     kind = _checked_kind(target.name)
     # Skip the checks for default values. In a bulk enqueue, the database is idle while this runs for each job.
     tenant = options.get("tenant")
@@ -163,9 +167,7 @@ def build_job(
     start, seconds = (None, None) if run_after is None and delay_s is None else checked_start(run_after, delay_s)
     if (dedupe := options.get("dedupe")) is not None:
         dedupe = _checked_dedupe(dedupe)
-        if dedupe.wait_s is not None and (run_after is not None or delay_s is not None):
-            raise EnqueueError("A debounce key sets the job's delay itself: leave out run_after and delay_s.")
-        seconds = seconds if dedupe.wait_s is None else dedupe.wait_s
+        seconds = seconds if dedupe.wait_s is None else _debounce_delay(dedupe.wait_s, run_after, delay_s)
     if (max_tries := options.get("max_tries")) is None:
         max_tries = target.max_tries
     elif (max_tries := checked_option("max_tries", max_tries)) != 1 and target.at_most_once:
@@ -206,6 +208,39 @@ def build_job(
     if type(text) is not str:
         job = with_payload(job, text)
     return job if dedupe is None else with_merge_rules(job, payload_type, payload)
+
+
+def _debounce_delay(wait_s: float, run_after: object, delay_s: object) -> float:
+    if run_after is not None or delay_s is not None:
+        raise EnqueueError("A debounce key sets the job's delay itself: leave out run_after and delay_s.")
+    return wait_s
+
+
+def _with_declared(
+    rules: KindRules, declared: DeclaredOptions, payload: Any, trace: str | None, given: Mapping[str, Any]
+) -> NewJob:
+    """Builds the job of a task that declares options. They depend on the payload, so that is encoded first."""
+    payload_type = rules.payload_type()
+    text = (payload_type or UNDECLARED).encode(payload)
+    job = without_payload(rules, declared.for_payload(text), given, trace)
+    return with_merge_rules(with_payload(job, text), payload_type, payload)
+
+
+def without_payload(
+    rules: KindRules, declared: Mapping[str, Any], given: Mapping[str, Any], trace: str | None
+) -> NewJob:
+    """Builds a job from the options of its task and of an enqueue, for `with_payload`. It raises like `build_job`."""
+    untyped = structs.replace(rules, payload_type=lambda: None, declared=None)
+    options = overridden(declared, given)
+    try:
+        job = build_job(untyped, ANY_PAYLOAD, trace, **options)
+    except (EnqueueError, PayloadError) as error:
+        build_job(untyped, ANY_PAYLOAD, trace, **given)  # This raises if the enqueue is at fault.
+        raise EnqueueError(
+            f"The options function of task {rules.name!r} returned an unusable option. {error}"
+        ) from None
+    # `ctx.spawn` takes 0 for the default, and replaces it. It keeps None, which is stored as 0.
+    return structs.replace(job, priority=None) if "priority" in declared and job.priority == 0 else job
 
 
 def with_payload(job: NewJob, text: str) -> NewJob:
@@ -316,8 +351,14 @@ def checked_follow_up(job: NewJob) -> NewJob:
     """Returns the job, or raises `EnqueueError` if it has an option that the follow-up of a batch cannot have."""
     _refuse_expired(job)
     for name in refused_by("then", values_of(job)):
-        raise EnqueueError(f"The follow-up of a batch cannot have `{name}`: {LEFT_OUT['then'][name]}.")
+        reason = LEFT_OUT["then"][name]
+        raise EnqueueError(f"The follow-up of a batch cannot have `{name}`: {reason}. {how_to_remove(name)}")
     return job
+
+
+def how_to_remove(option: str) -> str:
+    """Returns the advice for an option that a way to enqueue refuses."""
+    return f"If the task declares it, pass task.using({option}=None).new(…)."
 
 
 def checked_start(run_after: Any, delay_s: Any) -> tuple[datetime | None, float | None]:
@@ -382,6 +423,8 @@ def _checked_dedupe(dedupe: object) -> Dedupe:
         raise EnqueueError(f"Invalid wait_s={dedupe.wait_s!r} of a debounce key: give 0 to {DELAY_S_MAX:,} seconds.")
     if dedupe.scope is Scope.THROTTLE and dedupe.window_s is None:
         raise EnqueueError("A throttle key needs window_s: give a number of seconds.")
+    if dedupe.cancel_running and dedupe.twin is not OnDuplicate.REPLACE:
+        raise EnqueueError("Only a replace key can have cancel_running: use rota.replace_key(…).")
     check_text("dedupe key", dedupe.key)
     if not 1 <= len(dedupe.key) <= 500:
         raise EnqueueError("A dedupe key must have 1 to 500 characters.")

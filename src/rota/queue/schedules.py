@@ -23,7 +23,7 @@ from rota.queue.arguments.validation import is_number
 from rota.queue.conditions import KeyLimit
 from rota.queue.declarations.default_zone import check_default_zone
 from rota.queue.job import Enqueued, NewJob, State, open_key
-from rota.queue.new_job import build_job, values_of
+from rota.queue.new_job import build_job, how_to_remove, values_of
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.scalars import to_builtin
 from rota.queue.periodic import INTERVAL_S_MAX, INTERVAL_S_MIN, Cron, Every, next_due
@@ -230,7 +230,10 @@ def define(
         raise EnqueueError(f"The task {job.kind!r} is Rota's own, and cannot be scheduled.")
     values = {field: value for field, value in values_of(job).items() if value or field != "delay_s"}
     for refused in refused_by("schedule", values):
-        raise EnqueueError(f"The schedule {name!r} cannot keep the option {refused}: {LEFT_OUT['schedule'][refused]}.")
+        reason = LEFT_OUT["schedule"][refused]
+        raise EnqueueError(
+            f"The schedule {name!r} cannot keep the option {refused}: {reason}. {how_to_remove(refused)}"
+        )
     if "expires_at" in values:
         raise EnqueueError(f"The schedule {name!r} cannot keep the option expires as a time: give a duration.")
     try:

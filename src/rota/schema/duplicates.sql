@@ -344,7 +344,7 @@ CREATE FUNCTION :"schema".apply_duplicate(job_id uuid, duplicate :"schema".new_j
                                      previous uuid, at timestamptz)
     RETURNS text LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
-    way     text := duplicate.dedupe_scope;
+    way     text := CASE duplicate.dedupe_scope WHEN 'replace_running' THEN 'replace' ELSE duplicate.dedupe_scope END;
     changes boolean := way IN ('replace', 'merge', 'debounce');
     notes   text := :notes_of(duplicate);
     added   jsonb := new_payload;

@@ -44,6 +44,7 @@ CREATE INDEX error_counts_untotalled ON :"schema".error_counts (fingerprint) WHE
 
 -- The on_failure options of each worker process that has any: {"build": "mark_build_failed"}. A failed job is looked up
 -- by the worker that ran its last try, so it does not matter who fails it, or what other versions of the program declare.
+-- A kind that declares a priority is stored with it: ["mark_build_failed", 15].
 CREATE TABLE :"schema".failure_handlers (
     holder              text        NOT NULL,
     kinds               jsonb       NOT NULL,
@@ -250,7 +251,7 @@ CREATE FUNCTION :"schema".job_failed() RETURNS trigger
 DECLARE
     cause   record;
     failure jsonb;
-    handler text;
+    handler jsonb;
     omitted boolean;
     added   uuid;
 BEGIN
@@ -271,15 +272,16 @@ BEGIN
         'failed_at', NEW.finished_at);
     PERFORM :"schema".alert_job_failed(NEW.tenant, NEW.kind, failure, NEW.finished_at);
 
-    SELECT h.kinds ->> NEW.kind INTO handler FROM :"schema".failure_handlers AS h WHERE h.holder = NEW.leased_by;
+    SELECT h.kinds -> NEW.kind INTO handler FROM :"schema".failure_handlers AS h WHERE h.holder = NEW.leased_by;
     -- The limits are CHAIN_MAX and PAYLOAD_BYTES_MAX of rota.queue.failures.
     IF handler IS NOT NULL AND NEW.payload #> '{payload,payload,failed_at}' IS NULL THEN
         omitted := octet_length(NEW.payload::text) > 1048576;
         added := :"schema".add_plain_job(
-            handler,
+            CASE jsonb_typeof(handler) WHEN 'array' THEN handler ->> 0 ELSE handler #>> '{}' END,
             failure || jsonb_build_object('payload', CASE WHEN NOT omitted THEN NEW.payload END,
                                           'payload_omitted', omitted),
-            priority => NEW.priority, tenant => NEW.tenant, trace => NEW.trace, parent_id => NEW.id,
+            priority => coalesce((handler ->> 1)::integer, NEW.priority),
+            tenant => NEW.tenant, trace => NEW.trace, parent_id => NEW.id,
             -- A time that a test has set is passed on. Otherwise, ids follow the clock and not the transaction's start.
             at => nullif(NEW.finished_at, now()));
         UPDATE :"schema".open_jobs AS o SET tenant_from = NEW.tenant_from, baggage = NEW.baggage

@@ -201,7 +201,7 @@ CREATE FUNCTION :"schema".job_ok(
        AND (dedupe_key IS NULL) = (dedupe_scope IS NULL)
        AND (dedupe_key IS NULL
             OR length(dedupe_key) BETWEEN 1 AND 500
-               AND dedupe_scope IN ('open', 'queued', 'forever', 'throttle', 'replace', 'merge', 'debounce'))
+               AND dedupe_scope IN ('open', 'queued', 'forever', 'throttle', 'replace', 'replace_running', 'merge', 'debounce'))
        -- Python cannot read a time outside this range.
        AND (run_after IS NULL OR run_after >= '0001-01-01 00:00+00' AND run_after < '10000-01-01 00:00+00')
        AND (delay_s IS NULL OR delay_s BETWEEN 0 AND 3155760000)
@@ -235,8 +235,8 @@ BEGIN
                 THEN 'has a run_after outside the years 1 to 9999'
             WHEN delay_s NOT BETWEEN 0 AND 3155760000
                 THEN 'has a delay_s outside 0 to 3155760000 (a hundred years)'
-            WHEN dedupe_scope NOT IN ('open', 'queued', 'forever', 'throttle', 'replace', 'merge', 'debounce')
-                THEN 'has an unknown dedupe_scope: give open, queued, forever, throttle, replace, merge or debounce'
+            WHEN dedupe_scope NOT IN ('open', 'queued', 'forever', 'throttle', 'replace', 'replace_running', 'merge', 'debounce')
+                THEN 'has an unknown dedupe_scope: give open, queued, forever, throttle, replace, replace_running, merge or debounce'
             WHEN dedupe_key IS NULL OR dedupe_scope IS NULL OR length(dedupe_key) NOT BETWEEN 1 AND 500
                 THEN 'needs a dedupe_key of 1 to 500 characters together with a dedupe_scope'
             WHEN dedupe_window_s IS NULL
@@ -621,8 +621,9 @@ GRANT EXECUTE ON FUNCTION :"schema".insert_keyed_job, :"schema".is_in_same_state
 
 -- Adds jobs inside the caller's transaction. Rows in the same order: number (from 1), id, created; created is false
 -- when another job holds the key, and id is then that job's. An insert that meets an uncommitted duplicate waits for its
--- transaction. The scopes replace, merge and debounce are stored as queued: they say what becomes of the job that holds
--- the key. Lock order: by the bytes of the key, then by the name of the stored scope, as in rota.queue.arguments.key_order.
+-- transaction. The scopes replace, replace_running, merge and debounce are stored as queued: they say what becomes of
+-- the job that holds the key.
+-- Lock order: by the bytes of the key, then by the name of the stored scope, as in rota.queue.arguments.key_order.
 CREATE FUNCTION :"schema".add_jobs(jobs :"schema".new_job[], payloads jsonb[], at timestamptz)
     RETURNS TABLE(number integer, id uuid, created boolean) LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan AS $$
 #variable_conflict use_column
@@ -644,6 +645,7 @@ DECLARE
     job           record;
     holder        uuid;
     outcome       text;
+    cancels       boolean;
     previous      integer[];  -- for each job, the one before it with its order key
 BEGIN
     FOR n IN 1 .. cardinality(jobs) LOOP
@@ -704,8 +706,8 @@ BEGIN
             CROSS JOIN LATERAL (
                 SELECT :"schema".job_ok(j.kind, j.payload, j.dedupe_key, j.dedupe_scope, j.run_after, j.delay_s,
                                         j.max_tries, j.place, j.dedupe_window_s) IS TRUE AS valid,
-                       CASE WHEN j.dedupe_scope IN ('replace', 'merge', 'debounce') THEN 'queued' ELSE j.dedupe_scope END
-                           AS stored_scope
+                       CASE WHEN j.dedupe_scope IN ('replace', 'replace_running', 'merge', 'debounce') THEN 'queued'
+                            ELSE j.dedupe_scope END AS stored_scope
                 OFFSET 0  -- job_ok prints a large payload, and would otherwise be repeated for each use of `valid`.
             ) AS checked
             WHERE j.id IS NOT NULL AND (j.dedupe_key IS NOT NULL OR NOT checked.valid)
@@ -719,6 +721,10 @@ BEGIN
                                              job.delay_s, job.max_tries, job.place, job.dedupe_window_s);
             END IF;
             job.run_after := coalesce(job.run_after, clock + make_interval(secs => coalesce(job.delay_s, 0)));
+            cancels := job.dedupe_scope = 'replace_running';
+            IF cancels THEN
+                job.dedupe_scope := 'replace';
+            END IF;
 
             -- A holder may end between the conflict and the lookup. The same key is then tried again, before any later
             -- key is taken.
@@ -758,6 +764,9 @@ BEGIN
                 END IF;
             END LOOP;
 
+            IF cancels THEN
+                PERFORM :"schema".replace_started(holders[job.ordinality], job.dedupe_key);
+            END IF;
             -- The next job may be its duplicate, so its dependencies are stored at once.
             IF holders[job.ordinality] = job.id AND job.after <> '{}' THEN
                 PERFORM :"schema".hold_after(array_fill(1, ARRAY[cardinality(job.after)]), job.after, ARRAY[job.if_failed],

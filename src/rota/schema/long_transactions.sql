@@ -7,7 +7,8 @@ CREATE TABLE :"schema".pending_cancels (
     job_id             uuid    NOT NULL,
     reason             text    NOT NULL,
     skips_compensation boolean NOT NULL,
-    with_children      boolean NOT NULL
+    with_children      boolean NOT NULL,
+    replaces           boolean NOT NULL DEFAULT false  -- it cancels the jobs that this job replaces, and not the job
 );
 
 -- The holds of limit keys in an application's transaction. Each takes effect at the commit, because it locks the admission.
@@ -64,6 +65,42 @@ BEGIN
 END
 $$;
 
+-- The requests of replace keys with cancel_running. The condition lets exactly those roles add one that could update the jobs.
+CREATE VIEW :"schema".replace_requests AS
+    SELECT p.job_id, p.reason, p.skips_compensation, p.with_children, p.replaces FROM :"schema".pending_cancels AS p
+    WHERE p.replaces AND NOT p.skips_compensation AND NOT p.with_children
+      AND has_table_privilege(':"schema".open_jobs'::regclass, 'UPDATE')
+    WITH CHECK OPTION;
+GRANT INSERT ON :"schema".replace_requests TO PUBLIC;
+
+-- Has the commit cancel the started jobs of the replace key that this queued job holds. It takes no lock.
+CREATE FUNCTION :"schema".replace_started(of_job uuid, key text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    -- An old snapshot may not show them, so they are looked up when the request is applied.
+    IF current_setting('transaction_isolation') = 'read committed' THEN
+        IF NOT :"schema".has_other_job('queued:' || key, of_job) THEN
+            RETURN;
+        END IF;
+    END IF;
+    INSERT INTO :"schema".replace_requests VALUES (of_job, 'Replaced by job ' || of_job, false, false, true);
+END
+$$;
+GRANT EXECUTE ON FUNCTION :"schema".replace_started TO PUBLIC;
+
+-- The started jobs of its key that a job replaces, by id. One that waits for a duplicate ends with that instead.
+CREATE FUNCTION :"schema".replaced_by(of_job uuid) RETURNS uuid[]
+    LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT o.id FROM :"schema".open_jobs AS n JOIN :"schema".open_jobs AS o ON o.serial_key = n.serial_key
+        WHERE n.id = of_job AND o.id <> n.id AND o.serial_turn IS NOT NULL AND :can_share(o, n, n.payload)
+          -- If the request is applied late, the job may have run already, and let a newer one pass.
+          AND (n.serial_turn IS NULL OR o.id < coalesce(n.replaced_as, n.id))
+          AND NOT EXISTS (SELECT FROM :"schema".dependencies AS d WHERE d.job_id = o.id AND d.type = 'duplicate')
+        ORDER BY o.id);
+END
+$$;
+
 -- Carries out a request and deletes it, unless a job stays locked. Like `Store.cancel`, it searches until no descendant is new.
 CREATE FUNCTION :"schema".apply_cancel(request :"schema".pending_cancels) RETURNS void
     LANGUAGE plpgsql SET lock_timeout = '200ms' AS $$
@@ -71,6 +108,9 @@ DECLARE
     next_ids uuid[] := ARRAY[request.job_id];
     done     uuid[] := '{}';
 BEGIN
+    IF request.replaces THEN
+        next_ids := :"schema".replaced_by(request.job_id);
+    END IF;
     WHILE next_ids <> '{}' LOOP
         IF request.with_children THEN
             INSERT INTO :"schema".cancelled_parents SELECT unnest(next_ids), request.reason ON CONFLICT DO NOTHING;
@@ -104,12 +144,14 @@ CREATE CONSTRAINT TRIGGER cancel_committed AFTER INSERT ON :"schema".pending_can
 CREATE FUNCTION :"schema".apply_left_cancels() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     request  :"schema".pending_cancels;
+    job_ids  uuid[];
     deadline timestamptz := clock_timestamp() + interval '200ms';
 BEGIN
     FOR request IN SELECT * FROM :"schema".pending_cancels AS p ORDER BY p.id LIMIT 1000 FOR UPDATE SKIP LOCKED LOOP
+        job_ids := CASE WHEN request.replaces THEN :"schema".replaced_by(request.job_id) ELSE ARRAY[request.job_id] END;
         -- One locked job must not use up the time of the others.
-        CONTINUE WHEN EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = request.job_id)
-                  AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = request.job_id FOR UPDATE SKIP LOCKED);
+        CONTINUE WHEN EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = ANY (job_ids))
+                  AND NOT EXISTS (SELECT FROM :"schema".open_jobs AS o WHERE o.id = ANY (job_ids) FOR UPDATE SKIP LOCKED);
         PERFORM :"schema".apply_cancel(request);
         EXIT WHEN clock_timestamp() > deadline;
     END LOOP;

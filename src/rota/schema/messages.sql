@@ -447,14 +447,14 @@ BEGIN
     CASE
         WHEN dedupe_scope IN ('open', 'forever') THEN
             RETURN :"schema".key_holder(dedupe_key, dedupe_scope);
-        WHEN dedupe_scope IN ('queued', 'replace', 'merge', 'debounce') THEN
+        WHEN dedupe_scope IN ('queued', 'replace', 'replace_running', 'merge', 'debounce') THEN
             RETURN :"schema".key_holder(dedupe_key, 'queued');
         WHEN dedupe_scope = 'throttle' THEN
             RETURN (SELECT t.job_id FROM :"schema".throttle_keys AS t
                     WHERE t.dedupe_key = find.dedupe_key AND t.until > coalesce(at, now()));
         ELSE
             RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format(
-                'rota: invalid dedupe_scope %L: use open, queued, replace, merge, debounce, throttle or forever',
+                'rota: invalid dedupe_scope %L: use open, queued, replace, replace_running, merge, debounce, throttle or forever',
                 left(dedupe_scope, 50));
     END CASE;
 END

@@ -125,7 +125,7 @@ class Memory:
         payload: Any = None,
         *,
         tenant: str | None = None,
-        priority: int = 0,
+        priority: int | None = None,
         tries: int = 1,
         progress: dict[str, Any] | None = None,
         yield_asked: bool = False,
@@ -139,8 +139,8 @@ class Memory:
         Args:
             handler: The task, or its name.
             payload: The job's input, as for `app.enqueue`.
-            tenant: The job's tenant.
-            priority: The job's priority.
+            tenant: The job's tenant, instead of one that the task declares.
+            priority: The job's priority, instead of the task's.
             tries: The number of this try (attempt), starting at 1.
             progress: The progress that an earlier try stored.
             yield_asked: The value of `ctx.should_yield`, as if a more urgent job were waiting.
@@ -395,7 +395,7 @@ class Memory:
         payload: Any,
         *,
         tenant: str | None = None,
-        priority: int = 0,
+        priority: int | None = None,
         tries: int = 1,
         progress: dict[str, Any] | None = None,
         yield_asked: bool = False,
@@ -403,14 +403,16 @@ class Memory:
         reraise: bool = False,
     ) -> Ran:
         handler = self._handler(kind_of(kind, self._app._registry))
-        new = with_tenant(self._app.new(kind, payload, tenant=tenant, priority=priority), None)
+        options: dict[str, Any] = {"tenant": tenant, "priority": priority}
+        given = {name: value for name, value in options.items() if value is not None}
+        new = with_tenant(self._app.new(kind, payload, **given), None)
         now = self.clock()
         job = ClaimedJob(
             Lease(JobId(UUID(int=len(self.ran) + 1)), tries),
             new.kind,
             new.tenant,
             new.payload,
-            priority,
+            new.priority or 0,
             tries,
             new.max_tries or handler.kind.max_tries,
             now.timestamp(),

@@ -24,7 +24,27 @@ def app(migrated_dsn):
     async def double(number: int) -> int:
         return 2 * number
 
+    @app.task(priority=15, options=lambda org: {"tenant": org, "dedupe": rota.queued_key(f"wb:{org}")})
+    async def write_back(org: str): ...
+
     return app
+
+
+async def test_the_options_of_a_task_apply_and_cannot_cross_tenants(app, site):
+    operator, of_acme = await site.client("operator"), await site.client("operator", tenant="acme")
+
+    def add(client, org, **fields):
+        return client.post("/api/jobs", json={"kind": "write_back", "payload": {"org": org}, **fields})
+
+    assert (await add(of_acme, "globex")).status_code == 403
+    for added in (
+        await add(of_acme, "acme"),
+        await add(operator, "b"),
+        await add(operator, "c", priority=0, tenant="d"),
+    ):
+        assert added.status_code == 200, added.text
+    rows = await query(app, "SELECT tenant, priority, dedupe_key FROM rota.jobs ORDER BY id")
+    assert list(map(tuple, rows)) == [("acme", 15, "wb:acme"), ("b", 15, "wb:b"), ("d", 0, "wb:c")]
 
 
 @pytest.mark.ci

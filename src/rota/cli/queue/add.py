@@ -51,7 +51,7 @@ def add(  # noqa: PLR0917 - the options of a command
         str | None,
         Option("--file", "-f", help="Read JSON or JSON lines from a file; - is standard input.", metavar="FILE"),
     ] = None,
-    priority: job_flags.Priority = 0,
+    priority: job_flags.Priority = None,
     queue: job_flags.Queue = None,
     max_tries: job_flags.MaxTries = None,
     timeout_s: job_flags.Timeout = None,
@@ -85,9 +85,9 @@ def add(  # noqa: PLR0917 - the options of a command
         Option("--after", help="Start only once this job has ended. May be repeated.", metavar="ID"),
     ] = None,
     if_failed: Annotated[
-        str,
-        Option("--if-failed", help="If a job of --after does not succeed: cancel or run.", metavar="RULE"),
-    ] = "cancel",
+        str | None,
+        Option("--if-failed", help="If a job of --after does not succeed: cancel (default) or run.", metavar="RULE"),
+    ] = None,
     wait: Annotated[bool, Option("--wait", help="Wait for the job to end, and print its result.")] = False,
     program: Annotated[
         str | None,
@@ -108,9 +108,9 @@ def add(  # noqa: PLR0917 - the options of a command
     Either all jobs are added or none. The limits are 1,000,000 jobs and 128 MiB.
     """
     kind, payload, file = _sources(kind, payload, file)
-    if if_failed not in ("cancel", "run"):
+    if if_failed not in (None, "cancel", "run"):
         raise SettingsError(f"Invalid --if-failed {if_failed!r}: use cancel or run.")
-    if if_failed != "cancel" and not after and kind is not None:
+    if if_failed == "run" and not after and kind is not None:
         raise SettingsError("--if-failed applies to the jobs of --after: add --after ID.")
     predecessors = _predecessors(after or ())
     name = None if no_app else program_name(program)

@@ -16,7 +16,7 @@ from rota.queue.arguments.option_fields import FIELDS, DedupeScope
 lazy from rota.cli.queue.limit import parse_rate
 
 SCOPES = ", ".join(get_args(DedupeScope))
-Priority = Annotated[int, Option("--priority", help="Higher priorities run first.", metavar="N")]
+Priority = Annotated[int | None, Option("--priority", help="Higher priorities run first.", metavar="N")]
 MaxTries = Annotated[
     int | None, Option("--max-tries", min=1, max=1000, help="Tries before the job fails.", metavar="N")
 ]

@@ -59,7 +59,7 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     ] = None,
     every: Annotated[float | None, duration_option("--every", help="An interval instead: 90s, 15m, 2h.")] = None,
     tenant: Tenant = None,
-    priority: job_flags.Priority = 0,
+    priority: job_flags.Priority = None,
     queue: job_flags.Queue = None,
     max_tries: job_flags.MaxTries = None,
     timeout_s: job_flags.Timeout = None,
@@ -89,7 +89,7 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
     fields = job_flags.fields_of(kind, locals())
     job = job_from_argument(JobBuilder(loaded, fields, program=location, whole_jobs=False), payload)
     # A tenant's database outranks ROTA_DATABASE, but not the command line.
-    database = loaded.settings.database if database_option.given else loaded._router.name_for(tenant)
+    database = loaded.settings.database if database_option.given else loaded._router.name_for(job.tenant)
 
     async def work() -> None:
         target = loaded.on(database) if database else loaded
@@ -98,14 +98,15 @@ def set_schedule(  # noqa: PLR0917 - the options of a command
                 stored = await opened.schedules.set(name, job, cron=cron, tz=tz, every_s=every)
             except (EnqueueError, PayloadError) as error:
                 raise SettingsError(str(error)) from None
-            details = {"name": name, "tenant": tenant, "kind": kind, "schedule": _timing(stored)}
+            details = {"name": name, "tenant": stored.tenant, "kind": kind, "schedule": _timing(stored)}
             await audit.record(opened, "set_schedule", details, as_json=as_json)
             if location is None:
                 await warn_about_unknown_kinds(await opened._database(), [kind], as_json=as_json)
         if as_json:
             terminal.print_json(msgspec.to_builtins(stored))
         else:
-            terminal.out.print(terminal.plain(f"Stored {label_of(tenant, name)}. Next run: {_next_run(stored)}."))
+            label = label_of(stored.tenant, name)
+            terminal.out.print(terminal.plain(f"Stored {label}. Next run: {_next_run(stored)}."))
 
     asyncio.run(work())
 

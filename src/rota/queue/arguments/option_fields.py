@@ -14,10 +14,10 @@ from rota.errors import EnqueueError
 from rota.model.stored_options import LEFT_OUT
 from rota.queue.arguments.after import IfFailed
 from rota.queue.conditions import KeyLimit
-from rota.queue.job import Dedupe, OnDuplicate, Scope
+from rota.queue.job import REPLACE_RUNNING, Dedupe, OnDuplicate, Scope, replace_key
 from rota.queue.limits import Rate
 
-DedupeScope = Literal["open", "queued", "forever", "throttle", "replace", "merge", "debounce"]
+DedupeScope = Literal["open", "queued", "forever", "throttle", "replace", "replace_running", "merge", "debounce"]
 # rota.console.parameters reads the extras.
 _Seconds = Annotated[float, Meta(extra={"duration": True})]
 _Text = Annotated[str, Meta(extra={"verbatim": True})]
@@ -34,7 +34,7 @@ class Field(NamedTuple):
 
 FIELDS: Final = {
     "tenant": Field("tenant", _Text, "Tenant"),
-    "priority": Field("priority", int, "Priority (higher runs first)", "0"),
+    "priority": Field("priority", int, "Priority (higher runs first)", "The task's"),
     "queue": Field("queue", str, "Queue", "The task's"),
     "max_tries": Field("max_tries", int, "Tries", "The task's"),
     "timeout_s": Field("timeout_s", _Seconds, "Timeout of each try", "The task's, or 5m"),
@@ -75,8 +75,10 @@ def as_options(fields: Mapping[str, Any]) -> dict[str, Any]:
     options = {FIELDS[name].option: value for name, value in fields.items()}
     if "dedupe" in options:
         options["dedupe"] = _dedupe(fields)
-    if not fields.get("delay_s") or fields.get("dedupe_scope") == "debounce":
+    if fields.get("dedupe_scope") == "debounce":
         options.pop("delay_s", None)
+    elif fields.get("delay_s") == 0:
+        options["delay_s"] = None  # It still overrides a start time that the task declares.
     if "key_limit" in options:
         options["key_limit"] = _key_limit(fields)
     if isinstance(after := fields.get("after"), str):
@@ -92,6 +94,8 @@ def _dedupe(fields: Mapping[str, Any]) -> Dedupe:
         raise EnqueueError(f"A key with the scope {scope} has no window: use throttle or debounce.")
     if scope in tuple(Scope):
         return Dedupe(key, Scope(scope), window_s=window_s)
+    if scope == REPLACE_RUNNING:
+        return replace_key(key, cancel_running=True)
     if scope == "debounce" and "delay_s" not in fields:
         raise EnqueueError("A debounce key needs a delay, which each enqueue restarts.")
     return Dedupe(key, Scope.QUEUED, OnDuplicate(scope), window_s, fields["delay_s"] if scope == "debounce" else None)

@@ -21,7 +21,6 @@ _FROM_OTHER_QUEUES: Final = {
     "lock": "Use .using(order_key=…).",
     "max_retries": "Use max_tries, which also counts the first try.",
     "pass_context": "Leave it out, and call rota.current() for the job's context.",
-    "priority": "A priority belongs to a job: set it with .using(priority=…).",
     "queue_name": "Use queue.",
     "queueing_lock": "Use .using(dedupe=rota.queued_key(…)).",
     "rate_limit": "Use rate=rota.Rate(…).",

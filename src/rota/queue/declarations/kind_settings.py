@@ -58,6 +58,7 @@ class KindSettings:
         queue: The queue of its jobs that name none. See `rota.queue.declarations.queues`.
         is_periodic: Whether `@app.every` or `@app.cron` has declared it.
         on_failure: The kind of the job that is enqueued when a job of this kind fails for good.
+        on_failure_priority: The priority that this other kind declares. With None, its job has that of the failed job.
         timeout_s: How long one try may run, unless the job has a timeout of its own. None means no limit.
         timeout_grace_s: How long a try that has timed out may take to stop.
         has_own_lease: Whether the kind sets `lease_s` itself. If not, a try with a timeout needs no progress reports.
@@ -104,6 +105,7 @@ class KindSettings:
     stall_s: float = 0.0
     step_threads: int | None = None
     chunking: Chunking | None = None
+    on_failure_priority: int | None = None
     has_default_limit: bool = field(default=False, compare=False)
 
     def check(self) -> None:
@@ -187,6 +189,15 @@ class KindSettings:
             check_text(f"The on_failure of task {self.name!r}", self.on_failure)
 
 
-def on_failure_kinds(kinds: Iterable[KindSettings]) -> dict[str, str]:
-    """Returns the `on_failure` kind of each kind that has one."""
-    return {kind.name: kind.on_failure for kind in kinds if kind.on_failure is not None}
+type OnFailure = str | tuple[str, int]
+"""The name of an `on_failure` kind, with its priority if it declares one."""
+
+
+def on_failure_kinds(kinds: Iterable[KindSettings]) -> dict[str, OnFailure]:
+    """Returns the `on_failure` of each kind that has one."""
+    found: dict[str, OnFailure] = {}
+    for kind in kinds:
+        if kind.on_failure is not None:
+            priority = kind.on_failure_priority
+            found[kind.name] = kind.on_failure if priority is None else (kind.on_failure, priority)
+    return found

@@ -31,6 +31,8 @@ class MemoryEnqueue:
         """The job that each forever or throttle key was last given to, as it was enqueued."""
         self.on_added: Callable[[JobId, datetime], None] = lambda _job_id, _at: None
         """Called with each new job, except that of an `on_failure`."""
+        self.on_replacing: Callable[[JobId, datetime], None] = lambda _job_id, _at: None
+        """Called with the job that holds a replace key with `cancel_running` after an enqueue."""
 
     def enqueue(self, job: NewJob, *, now: datetime | None = None) -> Enqueued:
         """Adds one job. Raises `EnqueueError` if the database would reject it."""
@@ -40,7 +42,9 @@ class MemoryEnqueue:
         """Adds jobs atomically, and returns one result for each, in the order of `jobs`."""
         at = self._rows.time(now)
         added = self._add_all(jobs, at)
-        for result in added:
+        for job, result in zip(jobs, added, strict=True):
+            if job.dedupe is not None and job.dedupe.cancel_running:
+                self.on_replacing(result.id, at)
             if result.created:
                 self.on_added(result.id, at)
         return added

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from rota.model.ids import Holder
+from rota.queue.declarations.kind_settings import OnFailure
 from rota.queue.failures import CHAIN_MAX, PAYLOAD_BYTES_MAX, Failure, JobFailure, fingerprint
 from rota.queue.job import JobRow, NewJob
 from rota.queue.memory.enqueue import MemoryEnqueue
@@ -18,9 +19,11 @@ class MemoryFailures:
 
     def __init__(self, enqueuer: MemoryEnqueue) -> None:
         self._enqueuer = enqueuer
-        self._declared: dict[str | None, dict[str, str]] = {}
+        self._declared: dict[str | None, dict[str, OnFailure]] = {}
 
-    def declare_on_failure(self, holder: Holder, kinds: Mapping[str, str], *, now: datetime | None = None) -> None:
+    def declare_on_failure(
+        self, holder: Holder, kinds: Mapping[str, OnFailure], *, now: datetime | None = None
+    ) -> None:
         """Stores the `on_failure` kind of each kind, for the jobs that this worker runs."""
         self._declared[holder] = dict(kinds)
 
@@ -47,7 +50,8 @@ class MemoryFailures:
             payload_omitted=omitted,
         )
         text = msgspec.json.encode(described).decode()
-        job = NewJob(handler, text, row.priority, row.tenant, trace=row.trace, parent_id=row.id)
+        kind, priority = (handler, row.priority) if isinstance(handler, str) else handler
+        job = NewJob(kind, text, priority, row.tenant, trace=row.trace, parent_id=row.id)
         self._enqueuer.enqueue_on_failure(job, row, at)
 
 

@@ -43,6 +43,7 @@ class MemoryJobs:
         self._leases = leases
         self._history = history
         enqueuer.on_added = self._cancel_late_child
+        enqueuer.on_replacing = self._cancel_replaced
 
     # Changing open jobs
 
@@ -86,6 +87,14 @@ class MemoryJobs:
                 states[job_id] = State.LEASED
         self._rows.notices += sorted(notices)
         return states
+
+    def _cancel_replaced(self, job_id: JobId, at: datetime) -> None:
+        """Cancels the started jobs of its key that a job replaces, as the SQL function `replaced_by` selects them."""
+        if job_id not in self._rows.open:
+            return
+        others = [row.id for row in self._rows.of_serial_key(self._rows.serial_keys[job_id]) if row.id != job_id]
+        started = [one for one in others if one in self._rows.serial_turns and one not in self._rows.stand_ins]
+        self.cancel(started, reason=f"Replaced by job {job_id}", now=at)
 
     def _with_descendants(self, ids: set[JobId], *, force: bool) -> set[JobId]:
         """Adds the descendants of these jobs. Without `force`, it spares those that are part of a compensation."""

@@ -1,8 +1,11 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: 7faed703b4
+-- routines: 75daa24dd2
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,
     ADD COLUMN chunk_size integer,
     ADD COLUMN chunk_max integer,
     ADD COLUMN unknown_since timestamptz;
+
+-- A replace key with cancel_running names the new job in its request.
+ALTER TABLE :"schema".pending_cancels ADD COLUMN replaces boolean NOT NULL DEFAULT false;

@@ -225,7 +225,11 @@ def _template(app: _App, target: object, payload: Any, tenant: str | None, optio
     check_names(options, known=RunOptions, where="schedules.set()", error=EnqueueError)
     # This comes first, because it declares the tasks of a Django project.
     handlers = app._handlers
-    job = build_job(app._registry.resolve(target), payload, **options)
+    resolved = app._registry.resolve(target)
+    given: dict[str, Any] = dict(options)
+    if tenant is not None and not isinstance(resolved, NewJob):
+        given["tenant"] = tenant  # It overrides one that the task declares.
+    job = build_job(resolved, payload, **given)
     if tenant is not None and job.tenant not in (None, tenant):
         raise EnqueueError(f"The schedule has tenant={tenant!r}, but its job has {job.tenant!r}. Give only one.")
     if job.kind in handlers:

@@ -3,7 +3,9 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal, TypedDict
 
+from rota.errors import SettingsError
 from rota.formats.durations import Duration, to_seconds
+from rota.queue.arguments.option_names import check_names
 from rota.queue.declarations.error_rules import ErrorClasses, as_tuple
 from rota.queue.declarations.kind_settings import Isolation
 from rota.queue.limits import Limits, Rate
@@ -12,6 +14,8 @@ from rota.queue.retry import RetryWaits
 
 RETRY_OPTIONS: Final = ("max_tries", "retry", "retry_on")
 """The options that contradict `at_most_once`, except for `max_tries=1`."""
+FOR_ENQUEUE: Final = ("priority", "options")
+"""The options of a kind that an enqueue applies, and that are not fields of `KindSettings`."""
 
 
 class KindOptions(TypedDict, total=False):
@@ -63,6 +67,11 @@ class KindOptions(TypedDict, total=False):
     `keep_failed_days`."""
     queue: str | None
     """The queue of the task's jobs, unless an enqueue names another. The default is `default`."""
+    priority: int | None
+    """The priority of the task's jobs, unless `options` or an enqueue gives another. Higher priorities run first."""
+    options: Callable[..., Mapping[str, Any] | None] | None
+    """A function that returns the options of each job, such as `tenant` and `dedupe`, as a dict. It gets those of the
+    task's arguments that it names, or for `App.job` the payload. The options of an enqueue override them."""
     on_failure: str | Callable[..., Any] | None
     """Another task, or its name, to enqueue in the transaction that fails a job of this task for good. Its payload is a
     `JobFailure`. A cancelled job does not count as failed."""
@@ -106,6 +115,15 @@ class EnqueueOptions(JobOptions, total=False):
     """The name of one of several databases, as for `App.on`."""
 
 
+def check_defaults(defaults: Mapping[str, Any]) -> None:
+    """Raises `SettingsError` for an option that an app cannot give to all its tasks."""
+    check_names(defaults, known=KindOptions, where="App(defaults=…)", error=SettingsError)
+    if callable(defaults.get("on_failure")):
+        raise SettingsError("App(defaults=…) takes on_failure as the name of a task, which the app declares later.")
+    for name in defaults.keys() & FOR_ENQUEUE:
+        raise SettingsError(f"App(defaults=…) cannot have {name}. Give it to each task, or use an enqueue middleware.")
+
+
 def with_defaults(options: Mapping[str, Any], defaults: Mapping[str, Any], *, name: object) -> dict[str, Any]:
     """Returns a kind's options with those of the app's defaults that they do not override or contradict."""
     merged = {**defaults, **options}
@@ -135,6 +153,8 @@ def kind_fields(options: Mapping[str, Any]) -> dict[str, Any]:
         fields["exec"] = tuple(fields["exec"])
     fields["limits"] = Limits(*map(fields.pop, ("fleet_limit", "tenant_limit", "fair", "rate")))
     fields["payload_type"] = fields.pop("payload")
+    for name in FOR_ENQUEUE:
+        del fields[name]
     # A False that is written out differs from the default.
     fields["at_most_once"] = options.get("at_most_once")
     return fields

@@ -97,6 +97,11 @@ class Arguments(PayloadType, CustomPayload):
         self._extra = next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), None)
         self._names = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
 
+    @property
+    def parameters(self) -> Mapping[str, Parameter]:
+        """The parameters that a payload provides."""
+        return self._signature.parameters
+
     # Enqueueing
 
     def by_name(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:

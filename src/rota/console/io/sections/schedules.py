@@ -10,7 +10,7 @@ from rota.console.io.call import Call
 from rota.console.io.masking import masked_with
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.enqueue import check_manual_kind, offered_kinds
-from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with, may_set
+from rota.console.io.sections.jobs.options import check_home, check_rights, inputs_for, job_with, may_set
 from rota.console.io.sections.jobs.payloads import checked_payload
 from rota.console.models.schedules import (
     ScheduleRun,
@@ -85,7 +85,7 @@ class ScheduleFields(Params, frozen=True, kw_only=True):
     cron: str | None = None
     tz: Name | None = None
     every_s: Seconds | None = None
-    priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] = 0
+    priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] | None = None
     replace: bool = False
     seen: Seen | None = None
 
@@ -119,8 +119,7 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
     an omitted payload and omitted metadata, and for a tenant's user the keys. A paused schedule stays paused.
     """
     tenant = _tenant(call, params.tenant)
-    if (home := call.databases.home_of(tenant or None)) not in (None, call.state.name):
-        raise Problem(400, f"The tenant {tenant} lives in the database {home}. Store it there.", field="tenant")
+    check_home(call, tenant or None, advice="Store it there.")
     rows = await Store(call.database).schedules.apply(GetSchedule(tenant, params.name))
     stored = rows[0] if rows else None
     if stored and not params.replace:
@@ -146,7 +145,10 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
         given |= {name: keys[name] for name in keys if given.get(name) == shown[name]}
     check_rights(call, given, stored=before)
     kept = {name: value for name, value in before.items() if not may_set(call, name)}
-    job = job_with(call, params.kind, payload, kept | given | {"tenant": tenant or None})
+    job = job_with(call, params.kind, payload, kept | given | ({"tenant": tenant or None} if tenant or stored else {}))
+    if job.tenant and not tenant:
+        message = f"The task gives this payload the tenant {job.tenant}, which identifies the schedule. Name it."
+        raise Problem(400, message, field="tenant")
     try:
         request = define(
             params.name, job, project_zone=time_zone(), cron=params.cron, tz=params.tz, every_s=params.every_s

@@ -10,6 +10,7 @@ import msgspec
 
 from rota.io.postgres.database import Connection
 from rota.model.ids import Holder, JobId
+from rota.queue.declarations.kind_settings import OnFailure
 from rota.queue.fleet.liveness import LIVE_S, STALE_S
 from rota.queue.io.store.part import StorePart
 from rota.queue.job import State
@@ -76,7 +77,7 @@ class Fleet(StorePart):
         ]
 
     async def declare_on_failure(
-        self, holder: Holder, kinds: Mapping[str, str], *, now: datetime | None = None
+        self, holder: Holder, kinds: Mapping[str, OnFailure], *, now: datetime | None = None
     ) -> None:
         """Stores the `on_failure` kind of each kind. It applies to the jobs whose last try `holder` runs."""
         await self._sql.fetch("declare_on_failure.sql", holder, json.dumps(dict(kinds)), now)

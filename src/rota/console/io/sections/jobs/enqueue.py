@@ -12,7 +12,7 @@ from rota.console.io.call import Call
 from rota.console.io.masking import masked_with
 from rota.console.io.section import Section
 from rota.console.io.sections.jobs.lookup import find_job, job_counts, require_contents
-from rota.console.io.sections.jobs.options import check_rights, inputs_for, job_with
+from rota.console.io.sections.jobs.options import check_home, check_rights, inputs_for, job_with
 from rota.console.io.sections.jobs.payloads import parameters_of, payload_to_store, payload_types
 from rota.console.parameters import ExactName, Name, Params, Seconds
 from rota.console.problems import Problem
@@ -48,7 +48,7 @@ class ManualJob(Params, frozen=True, kw_only=True):
     kind: Name
     payload: Raw = msgspec.field(default_factory=lambda: Raw(b"{}"))
     tenant: ExactName | None = None
-    priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] = 0
+    priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] | None = None
     delay_s: Seconds | None = None
     timeout_s: Seconds | None = None
     hidden_from: UUID | None = None
@@ -85,8 +85,6 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
     tenant = params.tenant or call.user.tenant
     if not call.user.owns(tenant):
         raise Problem(403, f"You can enqueue jobs only for the tenant {call.user.tenant}.", field="tenant")
-    if (home := call.databases.home_of(tenant)) not in (None, call.state.name):
-        raise Problem(400, f"The tenant {tenant} lives in the database {home}. Enqueue the job there.", field="tenant")
     await check_manual_kind(call, params.kind)
     original = None if params.hidden_from is None else (await _original(call, params.hidden_from, "hidden_from")).job
     # Another handler could reveal the hidden values, and another tenant must not get them.
@@ -98,7 +96,11 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
             text = edited(noted(row.payload or "null", row._payload_notes), text)
     given, kept = given_fields(params), _kept_by_copy(original)
     check_rights(call, given, stored=kept)
-    job = job_with(call, params.kind, text, kept | given | {"tenant": tenant})
+    job = job_with(call, params.kind, text, kept | given | ({"tenant": tenant} if tenant else {}))
+    # The task may have chosen the tenant.
+    check_home(call, job.tenant, advice="Enqueue the job there.")
+    if original is not None and job.tenant != original.tenant:
+        raise Problem(400, "The task gives this job another tenant than the original. Name the tenant.", field="tenant")
     if len(job.after) > AFTER_MAX:
         raise Problem(400, f"Name at most {AFTER_MAX} jobs in after.", field="after")
     for field, job_id in (("parent_id", job.parent_id), *(("after", one) for one in job.after)):

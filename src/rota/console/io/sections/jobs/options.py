@@ -4,8 +4,6 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any, Final, Literal, NamedTuple, get_args, get_origin
 
-from msgspec import structs
-
 from rota.console.io.call import Call
 from rota.console.problems import Problem
 from rota.errors import EnqueueError, PayloadError
@@ -13,7 +11,7 @@ from rota.io import tracing
 from rota.model.stored_options import LEFT_OUT
 from rota.queue.arguments.option_fields import FIELDS, Field, as_options
 from rota.queue.job import NewJob
-from rota.queue.new_job import ANY_PAYLOAD, build_job, with_merge_rules, with_payload
+from rota.queue.new_job import KindRules, with_merge_rules, with_payload, with_tenant, without_payload
 from rota.queue.payloads.codec import readable
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.plans import ANY
@@ -65,21 +63,42 @@ def check_rights(call: Call, fields: Mapping[str, Any], *, stored: Mapping[str, 
 def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> NewJob:
     """Builds the job for a payload that has been checked. Raises a `Problem` that names the invalid option."""
     rules = call.app._registry.rules_of(kind)
-    untyped = structs.replace(rules, payload_type=lambda: None)
+    value = readable(str(payload))
+    text = noted(payload, notes_of(payload) or Survey(in_jsonb=True).note(value, ANY))
+    declared = _declared_options(call, rules, text)
 
     def build(without: str | None = None) -> NewJob | str:
         try:
             options = as_options({name: value for name, value in fields.items() if FIELDS[name].option != without})
-            return build_job(untyped, ANY_PAYLOAD, tracing.current(), **options)
+            return without_payload(rules, declared, options, tracing.current())
         except (EnqueueError, PayloadError) as error:
             return str(error)
 
     if isinstance(built := build(), str):
         # The option at fault is the first without which this error goes away.
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
-    value = readable(str(payload))
-    job = with_payload(built, noted(payload, notes_of(payload) or Survey(in_jsonb=True).note(value, ANY)))
+    job = with_tenant(with_payload(built, text), None)
     try:
         return with_merge_rules(job, rules.payload_type(), value)
     except PayloadError as error:
         raise Problem(400, str(error), field="payload") from None
+
+
+def _declared_options(call: Call, rules: KindRules, payload: str) -> dict[str, Any]:
+    """Returns the options that the task declares for a payload. They need no rights, but cannot cross tenants."""
+    try:
+        declared = {} if rules.declared is None else rules.declared.for_payload(payload)
+    except (EnqueueError, PayloadError) as error:
+        # The text of the program's own exception may have values that this user must not see.
+        cause = error.__cause__
+        message = f"The options function of the task raised {type(cause).__name__}." if cause else str(error)
+        raise Problem(400, message, field="payload") from None
+    if call.user.tenant is not None and declared.get("tenant", call.user.tenant) != call.user.tenant:
+        raise Problem(403, f"With this payload, the job is not for the tenant {call.user.tenant}.", field="payload")
+    return declared
+
+
+def check_home(call: Call, tenant: str | None, *, advice: str) -> None:
+    """Raises `Problem` if the tenant lives in another database."""
+    if (home := call.databases.home_of(tenant)) not in (None, call.state.name):
+        raise Problem(400, f"The tenant {tenant} lives in the database {home}. {advice}", field="tenant")

@@ -1,0 +1,34 @@
+"""The options that a task declares for its jobs, and how those of an enqueue override them."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from msgspec import Struct
+
+_START: Final = ("run_after", "delay_s")
+
+
+class DeclaredOptions(Struct, frozen=True):
+    """A task's `priority` and `options`.
+
+    Attributes:
+        priority: The priority of its jobs, if it has one.
+        compute: Calls its `options` function, if it has one, for the JSON text of a payload.
+    """
+
+    priority: int | None = None
+    compute: Callable[[str], Mapping[str, Any]] | None = None
+
+    def for_payload(self, text: str) -> dict[str, Any]:
+        """Returns the options of a job with this payload. Raises `EnqueueError` if the function fails."""
+        options = {} if self.priority is None else {"priority": self.priority}
+        if self.compute is not None:
+            options |= {name: value for name, value in self.compute(text).items() if value is not None}
+        return options
+
+
+def overridden(declared: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the options of a job. A given one wins, even None, and a start time replaces one in another form."""
+    is_debounced = getattr(given.get("dedupe"), "wait_s", None) is not None
+    replaced = _START if is_debounced or given.keys() & _START else ()
+    return {name: value for name, value in declared.items() if name not in replaced} | dict(given)
