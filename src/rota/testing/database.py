@@ -114,6 +114,7 @@ async def _drain(app: App, *, timeout_s: float, left_s: float, replay_steps: boo
 async def _work(app: App, store: Store, kinds: Sequence[str], *, replay_steps: bool) -> None:
     worker = app.worker()
     worker._executor.idle_runs.in_test = True
+    worker._claimer.is_burst = True  # A chunk does not wait for further jobs.
     if replay_steps:
         worker._replay_steps()
     working = asyncio.create_task(worker.run())

@@ -8,7 +8,7 @@ background, and no database, exec server or other process is involved.
 import asyncio
 import json
 import warnings
-from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -45,6 +45,7 @@ from rota.webhooks.records import Event
 from rota.worker.completions import transitions
 from rota.worker.handlers.handler import Handler
 from rota.worker.io.hooks.calls import run_without_loop
+lazy from rota.testing.chunks import ChunkRun
 
 RUNS_MAX: Final = 1000
 """The default limit on runs in one `drain`. More suggests a job that requeues itself forever without a delay."""
@@ -107,7 +108,8 @@ class Memory:
             queues: Runs only the jobs of these queues, like `rota worker --queue`.
             for_s: Simulates this many seconds. The clock jumps to each next due time (retries, sleeps, timeouts of
                 waits, schedules), and finally to the end of the period.
-            runs_max: Fails the test after this many runs, to catch a job that requeues itself forever.
+            runs_max: Fails the test after this many runs, to catch a job that requeues itself forever. A chunk counts
+                as one.
             reraise: Raises a task's exception here, after the job's state has been updated.
 
         Returns:
@@ -330,14 +332,19 @@ class Memory:
             queues = [checked_option("queue", name) for name in ([queues] if isinstance(queues, str) else queues)]
         until = None if for_s is None else self.clock() + timedelta(seconds=to_seconds(for_s))
         done: list[Ran] = []
+        claims = 0
         self._draining = True
         try:
             async with self._hooks(call) as (hooks, on_loop):
                 while True:
                     job = self._picker.next(names, queues, now=self.clock())
                     if job is not None:
-                        self._check_runs(job, done, runs_max)
-                        done.append(await self._run(job, hooks, on_loop, reraise=reraise))
+                        self._check_runs(job, claims, runs_max)
+                        claims += 1
+                        if job._chunk:
+                            done += await self._run_chunk(job._chunk, hooks, on_loop, reraise=reraise)
+                        else:
+                            done.append(await self._run(job, hooks, on_loop, reraise=reraise))
                         continue
                     if until is None:
                         return done
@@ -349,9 +356,9 @@ class Memory:
         finally:
             self._draining = False
 
-    def _check_runs(self, job: ClaimedJob, done: list[Ran], runs_max: int) -> None:
-        if len(done) >= runs_max:
-            self._store.release([Release(job.lease)])
+    def _check_runs(self, job: ClaimedJob, claims: int, runs_max: int) -> None:
+        if claims >= runs_max:
+            self._store.release([Release(one.lease) for one in job._chunk or (job,)])
             raise AssertionError(
                 f"{runs_max:,} jobs ran, and one of task {job.kind!r} is still due. A task may be requeueing its "
                 "job forever without a delay. If this many runs are expected, raise runs_max."
@@ -362,17 +369,7 @@ class Memory:
         if handler.kind.at_most_once:
             self._store.record_start(lease, once=True)
             job = transitions.as_started(job, kind=handler.kind)
-        if handler.kind.timeout_s is not None or handler.kind.quiet_s:
-            self._store.renew([Renewal(lease, handler.kind.lease_s, None)])
-        host = self._host(
-            handler,
-            hooks,
-            self._store,
-            cancel_asked=lambda: (
-                (row := self._store.rows.leased(lease)) is not None and row.cancel_asked_at is not None
-            ),
-            moved=lambda progress: bool(self._store.renew([Renewal(lease, handler.kind.lease_s, progress)])),
-        )
+        host = self._stored_host(job, hooks)
         host.replay_steps = self.replay_steps and not handler.kind.at_most_once
         write, returned, error = await run_handler(job, host, call=call, random=self._random)
         if write is not None and host.steps is not None:
@@ -387,6 +384,38 @@ class Memory:
         self.ran.append(ran)
         _raise(error, reraise=reraise)
         return ran
+
+    async def _run_chunk(
+        self, jobs: Sequence[ClaimedJob], hooks: MemoryHooks, call: Call, *, reraise: bool
+    ) -> list[Ran]:
+        kind = self._app._handlers[jobs[0].kind].kind
+
+        def may_call_again() -> bool:
+            return kind.limits.rate is None or self._store.take_start(kind.name, kind.limits.rate)
+
+        chunk = ChunkRun(
+            kind, lambda job: self._stored_host(job, hooks), self._write, may_call_again, call, self._random
+        )
+        runs = await chunk.run(jobs)
+        self.ran += runs
+        for ran in runs:
+            _raise(ran.error, reraise=reraise)
+        return runs
+
+    def _stored_host(self, job: ClaimedJob, hooks: MemoryHooks) -> MemoryHost:
+        """Returns the host of a job in this queue. A call of a chunk task must stop once all its jobs are cancelled."""
+        handler, leases = handler_for(job, self._app._handlers[job.kind]), [one.lease for one in job._chunk or (job,)]
+
+        def cancel_asked() -> bool:
+            rows = map(self._store.rows.leased, leases)
+            return all(row is not None and row.cancel_asked_at is not None for row in rows)
+
+        def moved(progress: Any) -> bool:
+            return bool(self._store.renew([Renewal(lease, handler.kind.lease_s, progress) for lease in leases]))
+
+        if handler.kind.timeout_s is not None or handler.kind.quiet_s:
+            moved(None)
+        return self._host(handler, hooks, self._store, cancel_asked=cancel_asked, moved=moved)
 
     async def _run_one(
         self,
@@ -432,10 +461,15 @@ class Memory:
                 moved=lambda _progress: True,
             )
             host.yield_asked = yield_asked
-            write, returned, error = await run_handler(job, host, call=on_loop, random=self._random)
-        ran = describe_run(job, host, write, returned=returned, error=error, state=state_of(write))
+            if handler.kind.chunking is not None:
+                (ran,) = await ChunkRun(
+                    handler.kind, lambda _: host, state_of, lambda: True, on_loop, self._random
+                ).run([job])
+            else:
+                write, returned, error = await run_handler(job, host, call=on_loop, random=self._random)
+                ran = describe_run(job, host, write, returned=returned, error=error, state=state_of(write))
         self.ran.append(ran)
-        _raise(error, reraise=reraise)
+        _raise(ran.error, reraise=reraise)
         return ran
 
     def _store_with(self, job: ClaimedJob) -> MemoryStore:

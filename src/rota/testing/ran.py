@@ -277,7 +277,36 @@ def handler_for(job: ClaimedJob, handler: Handler) -> Handler:
     return replace(handler, kind=kind, in_child=handler.runs_in_child(job))
 
 
-async def _call_handler(context: Context, host: MemoryHost, call: Call) -> Any:
+async def call_handler(job: ClaimedJob, context: Context, host: MemoryHost, call: Call) -> Any:
+    """Calls the handler with this context as the current one."""
+    host.lease = job.lease
+    outer = CURRENT.set(context)
+    try:
+        with in_job(job):
+            return await _call_with_timeout(job, context, host, call)
+    finally:
+        CURRENT.reset(outer)
+        host.reclaim_connections()
+
+
+def ending_of(
+    job: ClaimedJob, host: MemoryHost, raised: BaseException, *, logs: bool = True
+) -> tuple[Any, BaseException | None]:
+    """Returns the outcome and the error that an exception stands for. One that is meant for the test is raised."""
+    if isinstance(raised, Yielded):
+        return Yield(), None
+    if isinstance(raised, Suspended):
+        return None, raised
+    outcome = raised_outcome(raised)
+    if outcome is None and not isinstance(raised, Exception | SystemExit):
+        raise raised
+    if logs:
+        is_failure = outcome is None and postponement(raised) is None and not host.must_stop()
+        (host.failure_variables or copy_context()).run(log_failure if is_failure else log_final_outcome, job, raised)
+    return outcome, raised
+
+
+async def _call_with_timeout(job: ClaimedJob, context: Context, host: MemoryHost, call: Call) -> Any:
     """Calls the handler. Both real time and the queue's clock count towards its timeout."""
     is_async = host.handler.is_async or host.awaits_middleware
     handle = partial(host.handler.call, context, context.payload)
@@ -286,7 +315,7 @@ async def _call_handler(context: Context, host: MemoryHost, call: Call) -> Any:
         start = partial(_tracked, start)
     if host.kind.timeout_s is None:
         return await call(_unfrozen(start())) if is_async else start()
-    limit = time_limit_of(context.job, host.kind)
+    limit = time_limit_of(job, host.kind)
     host.timeout = TryTimeout(limit, clock=lambda: time.monotonic() + host.clock().timestamp())
     return await call(_unfrozen(host.timeout.wait(start, owns_thread=True))) if is_async else host.timeout.call(start)
 
@@ -317,30 +346,12 @@ async def run_handler(
             None,
             invalid_payload,
         )
-    returned: Any = None
     error: BaseException | None = None
-    host.lease = job.lease
-    context = Context(job, payload, host=host)
-    outer = CURRENT.set(context)
     try:
-        with in_job(job):
-            returned = await _call_handler(context, host, call)
-    except Yielded:
-        returned = Yield()
-    except Suspended as suspended:
-        error = suspended
+        returned = await call_handler(job, Context(job, payload, host=host), host, call)
     except BaseException as raised:
-        returned, error = raised_outcome(raised), raised
-        if returned is None and not isinstance(error, Exception | SystemExit):
-            raise
-        if returned is None and postponement(error) is None and not host.must_stop():
-            (host.failure_variables or copy_context()).run(log_failure, job, error)
-        else:
-            (host.failure_variables or copy_context()).run(log_final_outcome, job, error)
-    finally:
-        CURRENT.reset(outer)
-        host.reclaim_connections()
-    write = _own_completion(job, host, returned, error, random) or _settled(job, host, returned, error, random)
+        returned, error = ending_of(job, host, raised)
+    write = _own_completion(job, host, returned, error, random) or settled(job, host, returned, error, random)
     write = transitions.with_follow_ups(write, host.follow_ups)
     if host.steps is not None:
         write = transitions.with_aftermath(write, host.steps.aftermath)
@@ -356,14 +367,15 @@ def _own_completion(
     if host.own_finish is None or error is None:
         return host.own_finish
     # An exception that escapes from the handler has also rolled back its transaction.
-    write = _settled(job, host, returned, error, random)
+    write = settled(job, host, returned, error, random)
     overrides_retry = returned is not None or (state_of(write) is State.FAILED and job.tries < job.max_tries)
     return transitions.not_committed(job, kind=host.kind, write=write if overrides_retry else None, random=random)
 
 
-def _settled(
+def settled(
     job: ClaimedJob, host: MemoryHost, returned: Any, error: BaseException | None, random: Random
 ) -> Finish | Release:
+    """Returns the completion of a job whose handler has returned or raised."""
     kind = host.kind
     ignored = (error is not None or host.stop_seen) and not isinstance(returned, HandlerOutcome)
     if host.expired or (ignored and host.must_stop()):

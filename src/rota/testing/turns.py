@@ -5,6 +5,7 @@ as in a worker, because `Slots` builds the claim requests and `MemoryStore` exec
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
@@ -14,7 +15,7 @@ from msgspec import structs
 from rota.model.ids import Holder, JobId
 from rota.queue.declarations.kind_settings import on_failure_kinds
 from rota.queue.fleet.declared_kinds import declared_kinds
-from rota.queue.job import ClaimedJob, JobRow
+from rota.queue.job import ClaimedJob, ClaimRequest, JobRow
 from rota.queue.limits import SLICES, last_turn
 from rota.queue.memory.store import MemoryStore
 from rota.queue.pause import paused_of
@@ -74,11 +75,18 @@ class JobPicker:
         )
         for kind in dict.fromkeys(row.kind for row in due):
             request = structs.replace(claim_requests[kind], free=1, after=self._last_tenant.get(kind))
-            claim = self._store.claim_turns if request.limits else self._store.claim
-            for job in claim([request], holder=HOLDER):
+            for job in self._claim(request):
                 self._last_tenant[kind] = last_turn([job.tenant], after=request.after)
                 return job
         return None
+
+    def _claim(self, request: ClaimRequest) -> list[ClaimedJob]:
+        if request.chunking is not None:
+            # No further job arrives while a test drains, so a chunk does not wait.
+            request = structs.replace(request, chunking=replace(request.chunking, wait_s=0.0))
+            return self._store.claim_chunks(request, holder=HOLDER).jobs
+        claim = self._store.claim_turns if request.limits else self._store.claim
+        return claim([request], holder=HOLDER)
 
     def next_at(self, among: Collection[str] | None, *, now: datetime) -> datetime | None:
         """Returns the first time after `now` at which another job may be able to run, or None if there is none."""

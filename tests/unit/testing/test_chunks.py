@@ -1,0 +1,144 @@
+"""The in-memory queue calls and splits chunks as a worker does."""
+
+import pytest
+
+import rota
+from rota.testing import FakeClock, in_memory
+
+
+@pytest.fixture
+def app():
+    return rota.App()
+
+
+def states(runs):
+    return [run.state for run in runs]
+
+
+def test_each_job_has_a_run_with_the_reports_of_its_calls(app):
+    @app.chunk_task
+    def invert(numbers: list[int]) -> list[float]:
+        rota.current().log.info("inverting", count=len(numbers))
+        rota.current().progress(0.5)
+        return [1 / number for number in numbers]
+
+    with in_memory(app) as queue:
+        app.sync.enqueue_many([invert.new(number) for number in (0, 1, 2, 4)])
+        runs = queue.sync.drain()
+        assert queue.ran == runs
+        assert [queue.job(run.job.id).tries for run in runs] == [1, 1, 1, 1]
+    assert [(run.state, run.result) for run in runs] == [("queued", None), ("done", 1), ("done", 0.5), ("done", 0.25)]
+    assert [type(run.error) for run in runs[:2]] == [ZeroDivisionError, type(None)]
+    assert [[one.fields["count"] for one in run.logs] for run in runs] == [[4, 2, 1], [4, 2, 1], [4, 2], [4, 2]]
+    assert runs[3].progress == [{"fraction": 0.5}] * 2
+
+
+def test_an_error_is_raised_again_once_all_jobs_have_their_state(app):
+    @app.chunk_task(max_tries=1)
+    def check(numbers: list[int]) -> list[Exception | None]:
+        return [None if number else KeyError("zero") for number in numbers]
+
+    with in_memory(app) as queue:
+        app.sync.enqueue_many([check.new(0), check.new(1)])
+        with pytest.raises(KeyError):
+            queue.sync.drain(reraise=True)
+        assert states(queue.jobs) == ["failed", "done"]
+
+
+def test_an_outage_uses_few_calls_and_fails_no_job(app):
+    calls, is_down = [], True
+
+    @app.chunk_task(size=64)
+    def send(numbers: list[int]) -> None:
+        calls.append(len(numbers))
+        if is_down:
+            raise ConnectionError
+
+    with in_memory(app) as queue:
+        app.sync.enqueue_many([send.new(number) for number in range(64)])
+        assert states(queue.sync.drain()) == ["queued"] * 64
+        assert calls == [64, 32, 32, 1]
+        is_down = False
+        assert states(queue.sync.drain(for_s=3600)) == ["done"] * 64
+
+
+def test_each_call_of_a_split_counts_against_the_rate(app):
+    calls = []
+
+    @app.chunk_task(rate=rota.Rate(2, per_s=60))
+    def send(numbers: list[int]) -> None:
+        calls.append(len(numbers))
+        assert len(numbers) <= 2
+
+    with in_memory(app) as queue:
+        app.sync.enqueue_many([send.new(number) for number in range(4)])
+        assert states(queue.sync.drain()) == ["done", "done", "queued", "queued"]
+        assert states(queue.sync.drain(for_s=120)) == ["done", "done"]
+    assert calls == [4, 2, 2]
+
+
+@pytest.mark.parametrize("limit", [{"timeout_s": 150}, {"lease_s": 150}])
+async def test_a_call_that_takes_too_long_uses_no_try(app, limit):
+    clock = FakeClock()
+
+    @app.chunk_task(max_tries=1, **limit)
+    async def slow(numbers: list[int]) -> None:
+        clock.advance(100 * len(numbers))
+
+    with in_memory(app, clock=clock) as queue:
+        await app.enqueue_many([slow.new(number) for number in range(4)])
+        await queue.drain(for_s=3600)
+        assert states(queue.jobs) == ["done"] * 4
+
+
+def test_a_cancelled_job_is_not_passed_again(app):
+    calls = []
+
+    @app.chunk_task
+    def send(numbers: list[int]) -> None:
+        calls.append(numbers)
+        if len(calls) == 1:
+            app.sync.cancel(jobs[0])
+            assert not rota.current().should_stop
+            raise ConnectionError
+
+    with in_memory(app) as queue:
+        jobs = [send.enqueue(number) for number in range(3)]
+        assert states(queue.sync.drain()) == ["cancelled", "done", "done"]
+    assert calls == [[0, 1, 2], [1], [2]]
+
+
+def test_an_invalid_payload_fails_only_its_job(app):
+    @app.chunk_task
+    def double(numbers: list[int]) -> list[int]:
+        return [2 * number for number in numbers]
+
+    with in_memory(app) as queue:
+        app.sync.enqueue_many([rota.App().new("double", {"item": "x"}), double.new(2)])
+        invalid, valid = queue.sync.drain()
+    assert (invalid.state, type(invalid.error), valid.result) == ("failed", rota.PayloadError, 4)
+
+
+def test_a_chunk_counts_as_one_run(app):
+    @app.chunk_task(size=5)
+    def store(numbers: list[int]) -> None: ...
+
+    with in_memory(app) as queue:
+        app.sync.enqueue_many([store.new(number) for number in range(15)])
+        with pytest.raises(AssertionError, match="runs_max"):
+            queue.sync.drain(runs_max=2)
+        assert states(queue.jobs) == ["done"] * 10 + ["queued"] * 5
+
+
+def test_run_one_calls_the_task_with_one_item(app):
+    @app.chunk_task
+    async def double(numbers: list[int]) -> list[int]:
+        if numbers == [0]:
+            await rota.current().sleep("later", 1)
+        return [2 * number for number in numbers]
+
+    with in_memory(app) as queue:
+        assert queue.sync.run_one(double, {"item": 2}).result == 4
+        refused = queue.sync.run_one(double, {"item": 0})
+        assert queue.jobs == []
+    assert refused.state == "failed" and "cannot use steps" in refused.reason
