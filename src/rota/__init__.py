@@ -102,6 +102,8 @@ lazy from rota.steps.io.step_try import CurrentStep
 lazy from rota.steps.suspension import Suspended
 lazy from rota.tasks.io.task import Task
 lazy from rota.version import __version__
+lazy from rota.worker.handlers.markers import Depends
+lazy from rota.worker.handlers.providers import resource
 lazy from rota.worker.io.execution.ctx.context import Context
 lazy from rota.worker.io.execution.current import current
 lazy from rota.worker.io.hooks.enqueueing import PendingJob
@@ -126,6 +128,7 @@ __all__ = [
     "CurrentStep",
     "DatabaseAway",
     "DatabaseError",
+    "Depends",
     "EmbeddedError",
     "EnqueueError",
     "Enqueued",
@@ -215,5 +218,6 @@ __all__ = [
     "outside_transaction",
     "queued_key",
     "replace_key",
+    "resource",
     "throttle_key",
 ]

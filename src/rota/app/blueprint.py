@@ -35,6 +35,7 @@ class Blueprint(BaseBlueprint):
     def __init__(self, *, qualified_names: bool = False) -> None:
         super().__init__()
         self._qualified_names = qualified_names
+        self._registry.app_of = self._app_for
         self._has_short_names = False
         self._changes: list[Callable[[Declarations], object]] = []
         self._apps: list[Declarations] = []

@@ -75,7 +75,7 @@ lazy from rota.worker.handlers.handler import (
     why_no_timeout,
 )
 lazy from rota.worker.handlers.options_function import declared_options, fixed_priority
-lazy from rota.worker.io.execution.task_handler import HANDLER
+lazy from rota.worker.io.execution.task_handler import HANDLER, injected
 
 KindOrHandler = str | Callable[..., Any]
 
@@ -437,6 +437,7 @@ class Declarations(TaskDecorators, HookDecorators):
     def __init__(self, flags: Mapping[str, Any], settings: Settings | None) -> None:
         super().__init__()
         self._flags = flags
+        self._registry.app_of = lambda _kind: self
         self._ordered_queues = False
         self._uncompared_settings: set[str] = set()
         self._given_settings = settings
@@ -522,7 +523,7 @@ class Declarations(TaskDecorators, HookDecorators):
                     **overrides,
                 },
             )
-            handlers[name] = make_handler(function, kind=kind, registry=self._registry)
+            handlers[name] = make_handler(function, kind=kind, registry=self._registry, inject=injected)
         unknown = settings_module.unknown_limits(settings, list(handlers))
         if unknown:
             known = ", ".join(sorted(handlers)) or "none"

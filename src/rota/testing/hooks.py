@@ -16,7 +16,8 @@ from rota.worker.io.hooks.calls import HookCall, TaskCall, blocking_call
 from rota.worker.io.hooks.lifespan import Lifespan
 from rota.worker.io.hooks.middleware import call_with_middleware, with_middleware
 from rota.worker.io.hooks.registry import Hook, Hooks
-from rota.worker.io.hooks.state import ActiveHooks, State
+from rota.worker.io.hooks.state import ActiveHooks, ResourceScope, State
+lazy from rota.worker.io.resources import loads
 
 
 class MemoryHooks:
@@ -27,13 +28,24 @@ class MemoryHooks:
         state: Replaces the lifespan hooks, if given.
         timeout_s: How long an async lifespan hook may take before it is cancelled.
         blocking: Whether the test has called `queue.sync`. Otherwise async hooks run on the test's event loop.
+        resources: The queue's resources. Those that need an event loop last only as long as this object.
+        injects: Whether an async task has dependencies.
 
     Attributes:
         active: What a handler's context needs.
         has_own_loop: Whether async hooks run on a loop of this object, which async handlers must then use too.
     """
 
-    def __init__(self, hooks: Hooks, *, state: Mapping[str, Any] | None, timeout_s: float, blocking: bool) -> None:
+    def __init__(
+        self,
+        hooks: Hooks,
+        *,
+        state: Mapping[str, Any] | None,
+        timeout_s: float,
+        blocking: bool,
+        resources: ResourceScope,
+        injects: bool,
+    ) -> None:
         self._middleware = hooks.middleware
         self._timeout_s = timeout_s
         self._blocking = blocking
@@ -41,8 +53,10 @@ class MemoryHooks:
         self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
         self._calls: list[HookCall] = []
         self._timeout: str | None = None
-        self.active = ActiveHooks(self._lifespan.state if state is None else State(state), hooks.enqueue_middleware)
-        self.has_own_loop = blocking and any(hook.is_async for hook in hooks.all)
+        self._resources = ResourceScope(lasting=resources, variables=resources.variables)
+        shown_state = self._lifespan.state if state is None else State(state)
+        self.active = ActiveHooks(shown_state, hooks.enqueue_middleware, self._resources)
+        self.has_own_loop = blocking and (injects or any(hook.is_async for hook in hooks.all))
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -51,13 +65,20 @@ class MemoryHooks:
             await self._lifespan.start(self._make_call, on_timeout=self._on_timeout)
             yield
         finally:
-            errors = await self._lifespan.stop()
+            errors = await self._close_resources() + await self._lifespan.stop()
             if self.has_own_loop:
                 outside_loop(self._runner.close)
             if self._timeout is not None:
                 raise SettingsError(self._timeout)
         if errors:
             raise errors[0]
+
+    async def _close_resources(self) -> list[BaseException]:
+        if not self._resources.started:
+            return []
+        if self._blocking:
+            return loads.close_blocking(self._resources, timeout_s=self._timeout_s, run=self._run)
+        return await loads.close(self._resources, timeout_s=self._timeout_s)
 
     def wrap(self, handler: Handler) -> tuple[Handler, bool]:
         """Returns the handler with the middleware around it, and whether a plain one must be awaited."""

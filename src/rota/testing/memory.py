@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iter
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import cached_property
 from random import Random
 from typing import Any, Final, Unpack
 from uuid import UUID
@@ -44,8 +45,12 @@ from rota.testing.turns import JobPicker, rows_of
 from rota.webhooks.records import Event
 from rota.worker.completions import transitions
 from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.markers import dependencies_of
 from rota.worker.io.hooks.calls import run_without_loop
 lazy from rota.testing.chunks import ChunkRun
+from rota.worker.io.hooks.state import ResourceScope
+lazy from rota.worker.handlers import providers
+lazy from rota.worker.io.resources import loads
 
 RUNS_MAX: Final = 1000
 """The default limit on runs in one `drain`. More suggests a job that requeues itself forever without a delay."""
@@ -83,6 +88,7 @@ class Memory:
         self._picker = JobPicker(self._store, app._handlers, app.settings.roles)
         app._check_declarations()
         self._draining = False
+        self._resources = ResourceScope(loads_inline=True)
         self._job_pools = None if dsn is None else LoopLocal(lambda: _job_pool(app, dsn))
         self.desk = MemoryBackend(
             self._store, added=self._on_added, added_sync=self._on_added_sync, decode=app._registry.decode_result
@@ -206,6 +212,19 @@ class Memory:
             reason = f"job {retried.holder} has its key" if retried.holder else f"it is {retried.outcome}"
             raise AssertionError(f"Job {retried.id} cannot be retried: {reason}.")
 
+    def override(self, provider: Callable[..., Any], replacement: Any) -> None:
+        """Replaces a provider of `rota.Depends` for as long as this queue is in use, also in direct calls of tasks.
+
+        Args:
+            provider: The provider, which may be a resource.
+            replacement: A function or a class, which is called instead of the provider. Any other object, such as a
+                mock, is the value itself.
+
+        Raises:
+            SettingsError: The replacement is a function that cannot be a provider.
+        """
+        self._resources.overrides.update(providers.override(provider, replacement))
+
     # Inspecting jobs
 
     @property
@@ -303,6 +322,12 @@ class Memory:
 
     # Internals
 
+    @cached_property
+    def _injects(self) -> bool:
+        """Whether an async task has dependencies, which may include resources that need the same loop in each run."""
+        handlers = [handler for handler in self._app._handlers.values() if handler.is_async]
+        return any(dependencies_of(getattr(one.kind.payload_type, "function", one.function)) for one in handlers)
+
     @asynccontextmanager
     async def _hooks(self, call: Call) -> AsyncIterator[tuple[MemoryHooks, Call]]:
         """Runs the lifespan hooks around a block, and provides the way to run async handlers on their loop."""
@@ -311,6 +336,8 @@ class Memory:
             state=self.state,
             timeout_s=self._app.settings.lifespan_timeout_s,
             blocking=call is not _awaited,
+            resources=self._resources,
+            injects=self._injects,
         )
         async with hooks.running():
             yield hooks, hooks.run_on_own_loop if hooks.has_own_loop else call
@@ -541,7 +568,7 @@ class SyncMemory:
     """`queue.sync`: `drain` and `run_one` for tests that do not use asyncio.
 
     Synchronous handlers run in the test's thread, outside any event loop. Each run of an async handler gets its own
-    loop, unless the app has async hooks: then they all share one loop for the call.
+    loop, unless the app has async hooks or dependencies: then they all share one loop for the call.
     """
 
     def __init__(self, memory: Memory) -> None:
@@ -602,12 +629,19 @@ def in_memory(
         queue._add_passes()
     desk, servers = app._use_queue(queue.desk), app.use_exec_servers(queue.answers)
     events = app.webhooks._record_events(queue.events)
+    resources = queue._resources
+    ResourceScope.of_tests.append(resources)
     try:
         yield queue
     finally:
+        timeout_s = app.settings.lifespan_timeout_s
+        errors = loads.close_blocking(resources, timeout_s=timeout_s) if resources.started else []
+        ResourceScope.of_tests.remove(resources)
         app.webhooks._record_events(events)
         app._use_queue(desk)
         app.use_exec_servers(servers)
+    if errors:
+        raise errors[0]
 
 
 def _job_pool(app: App, dsn: str) -> JobPool:

@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache
 from types import FunctionType
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, NoReturn
 
-from rota.errors import EnqueueError, PayloadError
+from rota.errors import EnqueueError, PayloadError, SettingsError
 from rota.queue.job import JobRow, NewJob
 from rota.queue.new_job import KindRules
 from rota.queue.payloads.codec import encode
@@ -29,6 +29,7 @@ class Registry:
     Attributes:
         result_decoders: The decoder of each kind whose results have a declared type.
         check_tenant: Raises `EnqueueError` if a tenant lives in another database than the running job.
+        app_of: Returns the app of a kind, for `ctx.app`.
         fingerprint: Distinguishes the apps of a program, and is the same in each of its processes.
     """
 
@@ -36,6 +37,7 @@ class Registry:
         self._rules: dict[object, KindRules] = {}
         self.result_decoders: dict[str, Callable[[str], Any]] = {}
         self.check_tenant: Callable[[str], None] = lambda _tenant: None
+        self.app_of: Callable[[str], Any] = _no_app
         self.fingerprint = 0
         self._foreign: dict[str, Callable[[], Signature]] = {}
 
@@ -134,6 +136,12 @@ class Registry:
         except PayloadError as error:
             return Unrestored(f"The result of job {job.id} cannot be restored. {error}", json_values(text))
         return result
+
+
+def _no_app(kind: str) -> NoReturn:
+    raise SettingsError(
+        f"Task {kind!r} has no app in this process. For a child process, declare it at the top level of a module."
+    )
 
 
 class _Registration(NamedTuple):

@@ -224,6 +224,15 @@ class Branches:
         """Whether the run is ending because the job must wait."""
         return self._suspension is not None
 
+    @property
+    def suspension(self) -> Suspension | None:
+        """Why the job must wait, if the run is ending for that reason."""
+        return self._suspension
+
+    def withdraw_suspension(self) -> None:
+        """Lets the handler's exception end the run instead, because the changes of its steps may not be stored."""
+        self._suspension = None
+
     def running_step(self) -> tuple[str, int] | None:
         """Returns the name and the try of the step whose function is running, if there is exactly one."""
         with self.scheduler.lock:

@@ -24,7 +24,7 @@ from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
 from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
 from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.task_handler import HANDLER, task_handler
+from rota.worker.io.execution.task_handler import HANDLER, injected, task_handler
 from rota.worker.io.execution.wrappers import shape_of
 lazy from rota.steps.results import result_decoder
 lazy from rota.tasks.io.direct_call import direct_call
@@ -86,13 +86,15 @@ class Task[**P, R]:
         setattr(self, HANDLER, call)
         self._handler = call
         self._direct = Handler(KindSettings(name), call, call, self._is_async, msgspec.json.decode)
+        self._direct.registry.app_of = app._registry.app_of
+        self._call = injected(function, name=name, is_direct=True)
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function here and now. No job is added, and the arguments are not checked."""
         if self._is_async:
-            return typing.cast("R", self._await_directly(self.function(*args, **kwargs)))
+            return typing.cast("R", self._await_directly(self._call(*args, **kwargs)))
         with direct_call(self._direct):
-            return self.function(*args, **kwargs)
+            return self._call(*args, **kwargs)
 
     async def _await_directly(self, coroutine: Any) -> Any:
         with direct_call(self._direct):

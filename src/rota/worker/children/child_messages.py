@@ -183,6 +183,12 @@ class TimeoutPaused(Struct, frozen=True, tag=True):
     paused: bool
 
 
+class LoadingResource(Struct, frozen=True, tag=True):
+    """To the worker: the job begins or ceases to wait for a resource, which pauses its timeout."""
+
+    paused: bool
+
+
 class ProgressReported(Struct, frozen=True, tag=True):
     """To the worker: the job made progress, which allows its lease to be extended."""
 
@@ -286,6 +292,7 @@ Message = (
     | Loaded
     | Started
     | TimeoutPaused
+    | LoadingResource
     | ProgressReported
     | Emitted
     | LogWritten

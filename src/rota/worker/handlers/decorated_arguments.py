@@ -84,7 +84,7 @@ class DecoratedArguments(Arguments):
         super().__init__(function, shape.signature, kind=kind, whole=whole)
         self._shape = shape
         self._required = [name for name in self._required if name not in shape.optional]
-        self._bind = shape.signature.bind_partial
+        self._bind = self._signature.bind_partial
         self._undecorated = Arguments(function, signature_of(function), kind=kind, whole=whole)
 
     def by_name(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:

@@ -25,6 +25,7 @@ from rota.queue.job import ClaimedJob
 from rota.queue.payloads import annotations
 from rota.queue.payloads.noted import decoder, runs_code
 from rota.reflection.introspection import as_quoted, signature_of
+from rota.worker.handlers.markers import without_injected
 
 PAYLOAD_TYPE = "__rota_payload__"
 """The function attribute that holds a payload type given to the decorator, so that a child process can find it."""
@@ -85,13 +86,20 @@ class Handler:
         return self.in_child or (job.timeout_s is not None and not self.is_async)
 
 
-def make_handler(function: Callable[..., Any], *, kind: KindSettings, registry: Registry | None = None) -> Handler:
+def make_handler(
+    function: Callable[..., Any],
+    *,
+    kind: KindSettings,
+    registry: Registry | None = None,
+    inject: Callable[..., Callable[..., Any]] | None = None,
+) -> Handler:
     """Checks that a function can be the handler of a kind, and wraps it.
 
     Args:
         function: `f(ctx, payload)`, `f(ctx)` or `f()`, async or not.
         kind: The kind's settings. If they have no payload type, it is taken from the annotation.
         registry: The kinds of the function's app, if it has one.
+        inject: `task_handler.injected`, which provides the function's `rota.Depends` parameters.
 
     Raises:
         SettingsError: The function is unsuitable. The message names the kind and the reason.
@@ -112,7 +120,7 @@ def make_handler(function: Callable[..., Any], *, kind: KindSettings, registry: 
     if kind.timeout_s is not None and (reason := why_no_timeout(function, isolation=kind.isolation)) is not None:
         raise SettingsError(f"Task {name!r} cannot have timeout_s: {reason}")
     try:
-        parameters = list(signature_of(function).parameters.values())
+        parameters = list(without_injected(signature_of(function), function).parameters.values())
     except (TypeError, ValueError) as error:
         raise SettingsError(f"Task {name!r} is not a function: {error}.") from None
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
@@ -137,8 +145,10 @@ def make_handler(function: Callable[..., Any], *, kind: KindSettings, registry: 
         raise SettingsError(f"The payload type of task {name!r} cannot be read from JSON: {error}.") from None
     kind.check()
     TASK_PACKAGES.add(str(getattr(function, "__module__", "")).partition(".")[0])
+    call = function if inject is None else inject(function, name=name)
     # This is called for every job, so the usual signature gets no wrapper.
-    call = function if taken == 2 else functools.partial(_call_with_less, function, taken)
+    if taken < 2:
+        call = functools.partial(_call_with_less, call, taken)
     if hasattr(function, AROUND):
         call = getattr(function, AROUND)(call, is_async=is_async)
     in_child = kind.isolation == "process" or (kind.timeout_s is not None and not is_async)
@@ -182,7 +192,7 @@ def payload_type_of(function: Callable[..., Any], *, kind: str, given: Any) -> A
     """
     if given is not Any:
         return given
-    parameters = signature_of(function).parameters.values()
+    parameters = without_injected(signature_of(function), function).parameters.values()
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     return _annotation(function, positional[1], kind=kind) if len(positional) >= 2 else Any
 

@@ -1,15 +1,20 @@
-"""Defaults that only describe a parameter to another library, such as `Field(default=3)`. A task must not get them."""
+"""Defaults that only describe a parameter, such as `rota.Depends(…)` or `Field(default=3)`. No task gets them."""
 
+import typing
+from annotationlib import Format, call_evaluate_function
+from collections.abc import Callable
 from contextlib import suppress
-from inspect import Parameter
-from typing import Any, Final
+from inspect import Parameter, Signature
+from typing import Annotated, Any, Final, ForwardRef, TypeAliasType
 
 from rota.errors import PayloadError, SettingsError
+from rota.queue.payloads import annotations
 from rota.queue.payloads.note import Note, Snapshot
 from rota.queue.payloads.noted import NotedJson, ReceivedJson, decoder, note_of, noted
 from rota.queue.payloads.plans import Plan, plan_of
 from rota.queue.payloads.records import CONSTANT_FACTORIES, is_field_info
 from rota.queue.payloads.writer import ARGUMENT, STEP_RESULT, write
+from rota.reflection.introspection import signature_of
 
 _PROVIDED_ELSEWHERE: Final = {
     "attr": "_CountingAttr",
@@ -20,6 +25,99 @@ _PROVIDED_ELSEWHERE: Final = {
     "typer": "ParameterInfo",
 }
 """By package, the class of the markers for which only that package can provide a value."""
+
+
+class Dependency:
+    """What `Depends` returns."""
+
+    __slots__ = ("provider",)
+
+    def __init__(self, provider: Callable[..., Any]) -> None:
+        self.provider = provider
+
+    def __repr__(self) -> str:
+        return f"rota.Depends({getattr(self.provider, '__name__', '…')})"
+
+    def __getattr__(self, name: str) -> Any:
+        raise AttributeError(f"rota.Depends has no attribute {name!r}: only Rota's tasks and providers get its value.")
+
+
+def Depends(provider: Callable[..., Any], /) -> Any:
+    """Declares a parameter that a provider supplies, and that is no part of the payload.
+
+    Write `db: Session = rota.Depends(session)`, or `db: Annotated[Session, rota.Depends(session)]`. The parameters
+    after it are enqueued by name. See docs/guide/tasks.md#dependencies-and-resources.
+
+    Args:
+        provider: A function or a generator function, plain or async, which may have such parameters itself. It is
+            called once for each run, or with `rota.resource` once in each process. A generator yields the value, and
+            its `yield` raises the task's exception.
+    """
+    return Dependency(provider)
+
+
+def parameters_of(function: Callable[..., Any]) -> list[Parameter]:
+    """Returns the parameters of a function, or none if it has no signature, like some built-in classes."""
+    try:
+        return list(signature_of(function).parameters.values())
+    except TypeError, ValueError:
+        return []
+
+
+def dependencies_of(function: Callable[..., Any]) -> dict[str, Dependency]:
+    """Returns the injected parameters of a function, and those that its outermost decorator adds."""
+    parameters = parameters_of(function)
+    if hasattr(function, "__wrapped__"):
+        with suppress(TypeError, ValueError):
+            outermost = signature_of(function, follow_wrapped=False).parameters.values()
+            parameters += [one for one in outermost if type(one.default) is Dependency]
+    return {one.name: found for one in parameters if (found := _dependency_of(one, function)) is not None}
+
+
+def without_injected(signature: Signature, function: Callable[..., Any]) -> Signature:
+    """Removes the injected parameters. Later ones become keyword-only, so that no position changes its meaning."""
+    kept, has_gap = [], False
+    for parameter in signature.parameters.values():
+        if _dependency_of(parameter, function) is not None:
+            has_gap = True
+        elif has_gap and parameter.kind is parameter.POSITIONAL_OR_KEYWORD:
+            kept.append(parameter.replace(kind=parameter.KEYWORD_ONLY))
+        else:
+            kept.append(parameter)
+    return signature.replace(parameters=sorted(kept, key=lambda one: one.kind)) if has_gap else signature
+
+
+def is_for_fastapi(parameter: Parameter, function: Callable[..., Any]) -> bool:
+    """Returns whether only FastAPI can provide a parameter's value, as for its `Depends` or `Header`."""
+    marks = (parameter.default, *_metadata_of(parameter, function))
+    return any(type(mark).__module__ == "fastapi.params" for mark in marks)
+
+
+def check_not_injected(annotation: Any) -> None:
+    """Raises `TypeError` for a `Depends` in an annotation that could not be evaluated when its task was declared."""
+    if any(type(mark) is Dependency for mark in _metadata_in(annotation)):
+        raise TypeError("its rota.Depends must be defined above the task")
+
+
+def _dependency_of(parameter: Parameter, function: Callable[..., Any]) -> Dependency | None:
+    if type(parameter.default) is Dependency:
+        return parameter.default
+    return next((mark for mark in reversed(_metadata_of(parameter, function)) if type(mark) is Dependency), None)
+
+
+def _metadata_of(parameter: Parameter, function: Callable[..., Any]) -> tuple[Any, ...]:
+    annotation = parameter.annotation
+    if isinstance(annotation, str | ForwardRef):
+        with suppress(Exception):  # It may name a class that is defined further down.
+            annotation = annotations.resolve(annotation, function=function)
+    return _metadata_in(annotation)
+
+
+def _metadata_in(annotation: Any) -> tuple[Any, ...]:
+    if isinstance(alias := typing.get_origin(annotation) or annotation, TypeAliasType):
+        with suppress(Exception):  # As above.
+            return _metadata_in(call_evaluate_function(alias.evaluate_value, Format.FORWARDREF, owner=alias))
+    return typing.get_args(annotation)[1:] if typing.get_origin(annotation) is Annotated else ()
 
 
 def is_required(parameter: Parameter) -> bool:
@@ -56,8 +154,8 @@ def check_default(parameter: Parameter, *, kind: str) -> None:
         cls = type(parameter.default)
         raise SettingsError(
             f"The default of parameter {parameter.name!r} of task {kind!r} is a {cls.__name__} of "
-            f"{cls.__module__.partition('.')[0]}, which a worker cannot resolve. Use a plain default, or get the value "
-            "inside the task."
+            f"{cls.__module__.partition('.')[0]}, which a worker cannot resolve. Use a plain default, or "
+            "rota.Depends(provider)."
         )
 
 

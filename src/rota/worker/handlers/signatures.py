@@ -11,6 +11,7 @@ from inspect import Parameter
 from typing import Any, Final
 
 from rota.reflection.introspection import as_quoted, signature_of
+lazy from rota.worker.handlers.markers import without_injected
 
 _CONTEXT: Final = re.compile(r"^_|^c$|^cx$|ctx|context", re.IGNORECASE)
 
@@ -18,7 +19,7 @@ _CONTEXT: Final = re.compile(r"^_|^c$|^cx$|ctx|context", re.IGNORECASE)
 def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
     """Returns a warning if a handler's parameters will not receive what they seem to expect, or else None."""
     try:
-        parameters = list(signature_of(function).parameters.values())
+        parameters = list(without_injected(signature_of(function), function).parameters.values())
     except TypeError, ValueError:
         return None
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]

@@ -82,8 +82,9 @@ class Arguments(PayloadType, CustomPayload):
         self.function = function
         self._kind = kind
         self._whole = whole
-        self._signature = signature
+        self._signature = signature = markers.without_injected(signature, function)
         self._bind = signature.bind
+        self._injected = markers.dependencies_of(function).keys()
         parameters = self._signature.parameters.values()
         self._positional = [p for p in parameters if p.kind in POSITIONAL]
         self._required = [p.name for p in parameters if markers.is_required(p) and p.kind not in VARIADIC]
@@ -306,6 +307,7 @@ class Arguments(PayloadType, CustomPayload):
 
     def _of_parameter(self, parameter: Parameter) -> dict[str, Argument]:
         annotation = annotations.resolve(parameter.annotation, function=self.function)
+        markers.check_not_injected(annotation)
         if typing.get_origin(annotation) is typing.Unpack:
             # The fields of `**options: Unpack[Options]` have types of their own.
             (annotation,) = typing.get_args(annotation)
@@ -335,6 +337,8 @@ class Arguments(PayloadType, CustomPayload):
         }
 
     def _find(self, name: str) -> Argument | None:
+        if name in self._injected:
+            return None
         return self._arguments.get(name) or self._arguments.get(self._extra or "")
 
     def _argument(self, name: str) -> Argument:
@@ -362,7 +366,9 @@ class Arguments(PayloadType, CustomPayload):
     def _unknown(self, name: str) -> PayloadError:
         close = difflib.get_close_matches(name, self._names, n=1)
         advice = f" Did you mean {close[0]}?" if close else ""
-        if name in EnqueueOptions.__annotations__:
+        if name in self._injected:
+            advice = " It is injected by rota.Depends."
+        elif name in EnqueueOptions.__annotations__:
             advice = f" To set the job's option, write .using({name}=…).enqueue(…)."
         return PayloadError(f"Task {self._shown} has no parameter {name[:80]!r}.{advice}", path=f"${key_step(name)}")
 

@@ -34,6 +34,7 @@ from rota.worker.children.child_calls import ExecReply, request_message, result_
 from rota.worker.children.child_messages import (
     Closing,
     JobDatabase,
+    LoadingResource,
     LogWritten,
     Message,
     ProgressReported,
@@ -279,6 +280,11 @@ class ChildHost(Host):
         """Also tells the worker, which would kill this process."""
         super().hold_for_machine(paused)
         self.send(TimeoutPaused(paused))
+
+    def hold_for_resource(self, paused: bool) -> None:
+        """Also tells the worker."""
+        super().hold_for_resource(paused)
+        self.send(LoadingResource(paused))
 
     def store_log(self, level: str, event: str, fields: dict[str, Any]) -> None:
         """Sends a `ctx.log` record to the worker."""

@@ -39,7 +39,7 @@ from rota.worker.completions import transitions
 from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler, make_handler
 from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.children.child_host import ChildHost
-from rota.worker.io.execution.task_handler import find_handler
+from rota.worker.io.execution.task_handler import find_handler, injected
 from rota.worker.io.hooks.middleware import BROKEN_HOOK_WAIT_S
 from rota.worker.io.hooks.registry import find_hook
 
@@ -175,6 +175,5 @@ def _import_handler(target: HandlerPath, kind: str, app: int) -> Handler:
     payload_type = getattr(found, PAYLOAD_TYPE, Any)
     declared = payload_type.function if isinstance(payload_type, Arguments) else found
     registry = registry_of(declared, kind=kind, fingerprint=app)
-    return make_handler(
-        found, registry=registry, kind=KindSettings(name=kind, isolation="process", payload_type=payload_type)
-    )
+    settings = KindSettings(name=kind, isolation="process", payload_type=payload_type)
+    return make_handler(found, registry=registry, kind=settings, inject=injected)

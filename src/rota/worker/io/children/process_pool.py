@@ -35,6 +35,7 @@ from rota.worker.children.child_messages import (
     HookSetup,
     JobDatabase,
     Loaded,
+    LoadingResource,
     Logged,
     Message,
     Ready,
@@ -84,7 +85,8 @@ class ChildProcess:
         held: The lease of its job. Set it to None when the job ends.
         jobs: How many jobs it has run.
         unusable: Whether it has reported that it cannot run another job.
-        load_s: How long it has spent on imports and on starting hooks.
+        load_s: How long it has spent on imports, on starting hooks and on loading resources.
+        has_resources: Whether it has begun to load a resource.
         idle_until: When it is ended, unless it gets another job.
     """
 
@@ -106,6 +108,8 @@ class ChildProcess:
         self.jobs = 0
         self.unusable = False
         self.load_s = 0.0
+        self.has_resources = False
+        self._loading_since = 0.0
         self.idle_until = 0.0
 
     @property
@@ -144,8 +148,17 @@ class ChildProcess:
                     self.unusable = message.last
                 elif isinstance(message, Loaded):
                     self.load_s += message.seconds
+                elif isinstance(message, LoadingResource):
+                    self._note_loading(message)
             if found:
                 return found
+
+    def _note_loading(self, message: LoadingResource) -> None:
+        if message.paused:
+            self.has_resources = True
+            self._loading_since = lease_clock()
+        else:
+            self.load_s += lease_clock() - self._loading_since
 
     async def ready(self) -> None:
         """Waits until the child has started. Raises ChildDied if it exits first."""
@@ -332,7 +345,8 @@ class ProcessPool:
 
     async def _tear_down(self, child: ChildProcess) -> None:
         # The child enforces the timeouts itself, and logs where the hook is.
-        lifespan_s = self._options.hooks.lifespan_s_max
+        hooks = self._options.hooks
+        lifespan_s = hooks.lifespan_s_max + hooks.timeout_s * child.has_resources
         await child.tear_down(exit_hooks.allowed_s(exit_hooks.LONGEST_S) + (lifespan_s and lifespan_s + START_S_MAX))
         await self._discard(child)
 

@@ -193,6 +193,11 @@ class Host(ABC):
         if self.timeout is not None:
             self.timeout.hold(Pause.MACHINE, paused)
 
+    def hold_for_resource(self, paused: bool) -> None:
+        """Pauses the try's timeout while a resource loads, or ends that pause."""
+        if self.timeout is not None:
+            self.timeout.hold(Pause.RESOURCE, paused)
+
     def check_may_wait(self, job: JobId | str | None) -> None:
         """Raises `LeaseLost` if the job or the caller's step must stop."""
         if self.should_stop() or step_should_stop():

@@ -9,10 +9,13 @@ from typing import Any, Final
 from rota.queue.failures import JobFailure
 from rota.queue.pass_run import PassRun
 from rota.reflection.introspection import signature_of
+from rota.worker.handlers import markers
 from rota.worker.handlers.decorated_arguments import DecoratedArguments
-from rota.worker.handlers.handler import IS_TASK, PAYLOAD_TYPE
+from rota.worker.handlers.handler import CHUNK_HANDLER, IS_TASK, PAYLOAD_TYPE
 from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.wrappers import shape_of
+lazy from rota.worker.io.execution.chunk_handler import chunk_handler
+lazy from rota.worker.io.resources.injection import with_dependencies
 
 HANDLER: Final = "__rota_handler__"
 """The attribute of a task and of its function that holds the generated handler."""
@@ -29,17 +32,17 @@ def task_handler(function: Callable[..., Any], *, name: str) -> Callable[..., An
         if shape.optional or shape.converted or shape.aliases or shape.keywords or is_reshaped
         else Arguments(function, shape.signature, kind=name, whole=whole)
     )
+    run = injected(function, name=name)
 
     def call(_ctx: Any, payload: Mapping[str, Any]) -> Any:
         args, kwargs = arguments.for_call(payload)
-        return function(*args, **kwargs)
+        return run(*args, **kwargs)
 
     async def call_async(_ctx: Any, payload: Mapping[str, Any]) -> Any:
         args, kwargs = arguments.for_call(payload)
-        return await function(*args, **kwargs)
+        return await run(*args, **kwargs)
 
-    is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
-    handler = call_async if is_async else call
+    handler = call_async if _is_async(function) else call
     handler.__name__ = name
     handler.__doc__ = function.__doc__
     setattr(handler, PAYLOAD_TYPE, arguments)
@@ -52,8 +55,31 @@ def task_handler(function: Callable[..., Any], *, name: str) -> Callable[..., An
     return handler
 
 
+def injected(function: Callable[..., Any], *, name: str, is_direct: bool = False) -> Callable[..., Any]:
+    """Returns a function that adds the `rota.Depends` arguments to each call, or the same one if it has none.
+
+    Args:
+        function: The task's function.
+        name: The task's name.
+        is_direct: Whether the program makes the calls, and may pass such arguments itself.
+
+    Raises:
+        SettingsError: A provider is unsuitable.
+    """
+    if not markers.dependencies_of(function):
+        return function
+    return with_dependencies(function, name=name, is_async=_is_async(function), is_direct=is_direct)
+
+
+def _is_async(function: Callable[..., Any]) -> bool:
+    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
+
+
 def find_handler(module: Any, path: str, *, kind: str) -> Any:
     """Returns the handler, of a task or not, that has this qualified name in a module."""
+    if path.endswith(f".{CHUNK_HANDLER}"):
+        of_list = find_handler(module, path.removesuffix(f".{CHUNK_HANDLER}"), kind=kind)
+        return getattr(of_list, CHUNK_HANDLER, None) or chunk_handler(of_list)
     found = functools.reduce(getattr, path.removesuffix(f".{_HANDLER_OR_NEW}").split("."), module)
     if path.endswith(_HANDLER_OR_NEW):
         return getattr(found, HANDLER, None) or task_handler(found, name=kind)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from rota.worker.children.child_messages import HookSetup
@@ -11,7 +12,8 @@ from rota.worker.io.hooks.calls import blocking_call, run_without_loop
 from rota.worker.io.hooks.lifespan import Lifespan
 from rota.worker.io.hooks.middleware import with_middleware
 from rota.worker.io.hooks.registry import NO_HOOKS, Hooks, find_hook
-from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks
+from rota.worker.io.hooks.state import NO_ACTIVE_HOOKS, ActiveHooks, ResourceScope
+lazy from rota.worker.io.resources import loads
 
 
 class ChildHooks:
@@ -30,7 +32,8 @@ class ChildHooks:
         self._hooks = NO_HOOKS
         self._lifespan: Lifespan | None = None
         self.setup = HookSetup()
-        self.active = NO_ACTIVE_HOOKS
+        self._resources = ResourceScope(loads_inline=True)
+        self.active = replace(NO_ACTIVE_HOOKS, resources=self._resources)
 
     @property
     def pending(self) -> bool:
@@ -44,7 +47,7 @@ class ChildHooks:
     def start(self, *, on_timeout: Callable[[str], None]) -> None:
         """Starts the lifespan hooks, as `Lifespan.start` does."""
         self._lifespan = lifespan = Lifespan(self._hooks.lifespan)
-        self.active = ActiveHooks(lifespan.state, self._hooks.enqueue_middleware)
+        self.active = ActiveHooks(lifespan.state, self._hooks.enqueue_middleware, self._resources)
         run_without_loop(
             lifespan.start(
                 lambda hook: blocking_call(hook, slow_s=self.setup.timeout_s, run=self._runner.run),
@@ -57,6 +60,8 @@ class ChildHooks:
         return with_middleware(handler, self._hooks.middleware, run=self._runner.run)
 
     def stop(self) -> None:
-        """Tears down the lifespan hooks that have started."""
+        """Tears down the resources, and the lifespan hooks that have started."""
+        if self._resources.started:
+            loads.close_blocking(self._resources, timeout_s=self.setup.timeout_s, run=self._runner.run)
         if self._lifespan is not None:
             run_without_loop(self._lifespan.stop())

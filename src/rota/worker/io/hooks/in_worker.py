@@ -4,6 +4,7 @@ import asyncio
 import os
 import threading
 from collections.abc import Coroutine
+from contextvars import copy_context
 from typing import Any, Final
 
 from rota.io.cancellation import cancel_and_wait
@@ -15,7 +16,8 @@ from rota.worker.io.hooks.calls import HookCall, TaskCall, ThreadCall
 from rota.worker.io.hooks.lifespan import Lifespan, LifespanError
 from rota.worker.io.hooks.middleware import with_middleware
 from rota.worker.io.hooks.registry import Hook, Hooks
-from rota.worker.io.hooks.state import ActiveHooks
+from rota.worker.io.hooks.state import ActiveHooks, ResourceScope
+lazy from rota.worker.io.resources import loads
 
 LOOP_BLOCKED_S: Final = 5.0
 """How long the event loop may take to react to a hook's timeout before a dedicated worker process exits."""
@@ -41,7 +43,8 @@ class WorkerHooks:
         self._lifespan = Lifespan(hooks.lifespan)
         self._timeouts: asyncio.Queue[str] = asyncio.Queue()
         self._loop: asyncio.AbstractEventLoop | None = None
-        self.active = ActiveHooks(self._lifespan.state, hooks.enqueue_middleware)
+        self._resources = ResourceScope()
+        self.active = ActiveHooks(self._lifespan.state, hooks.enqueue_middleware, self._resources)
         self.for_children = HookSetup(tuple(hook.path for hook in hooks.all), timeout_s)
 
     def wrap(self, handler: Handler) -> Handler:
@@ -55,12 +58,15 @@ class WorkerHooks:
             LifespanError: A hook failed or timed out.
         """
         self._loop = asyncio.get_running_loop()
+        self._resources.variables = copy_context()
         if not self._hooks.lifespan:
             return True
         return await self._until(stopping, self._lifespan.start(self._make_call, on_timeout=self._on_timeout))
 
     async def stop(self) -> None:
-        """Tears down the lifespan hooks. One that fails or times out is logged, and the others still run."""
+        """Tears down the resources and the lifespan hooks. One that fails or times out is logged, and the rest run."""
+        if self._resources.started:
+            await loads.close(self._resources, timeout_s=self._timeout_s)
         while self._hooks.lifespan:
             try:
                 await self._until(asyncio.Event(), self._lifespan.stop())

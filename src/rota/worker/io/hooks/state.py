@@ -1,8 +1,11 @@
 """The part of a process's hooks that a handler reaches through its context."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Final
+import threading
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from contextvars import Context as Variables
+from contextvars import copy_context
+from dataclasses import dataclass, field
+from typing import Any, ClassVar, Final
 
 from rota.worker.io.hooks.registry import Hook
 
@@ -29,12 +32,38 @@ class State(Mapping[str, Any]):
         return f"<ctx.state with {list(self._entries)}>"
 
 
+@dataclass(slots=True, eq=False)
+class ResourceScope:
+    """The resources of a worker, a child process or a test. `resources/loads.py` fills it, when a job needs one.
+
+    Attributes:
+        loads_inline: Whether a plain task loads a resource in its own thread, because no other job shares it.
+        lasting: The scope for the resources that need no event loop, if they outlive this one.
+        variables: The context variables with which providers start.
+        overrides: A test's replacements of providers.
+        loads: The latest load of each resource.
+        started: The loads to tear down, oldest first.
+        lock: Guards `loads` and `started`.
+        of_tests: The scopes of the in-memory queues that are in use.
+    """
+
+    loads_inline: bool = False
+    lasting: ResourceScope | None = None
+    variables: Variables = field(default_factory=copy_context)
+    overrides: dict[Hashable, Any] = field(default_factory=dict)
+    loads: dict[Hashable, Any] = field(default_factory=dict)
+    started: list[Any] = field(default_factory=list)
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    of_tests: ClassVar[list[ResourceScope]] = []
+
+
 @dataclass(frozen=True, slots=True)
 class ActiveHooks:
-    """The value of `ctx.state`, and the middleware around `ctx.enqueue`."""
+    """The value of `ctx.state`, the middleware around `ctx.enqueue`, and the resources."""
 
     state: Mapping[str, Any]
     enqueue_middleware: Sequence[Hook]
+    resources: ResourceScope | None = None
 
 
 NO_ACTIVE_HOOKS: Final = ActiveHooks(State({}), ())

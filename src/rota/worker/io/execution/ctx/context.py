@@ -118,6 +118,12 @@ class Context(StepCalls):
         return self.job.id
 
     @property
+    def app(self) -> Any:
+        """The `App` that runs the job. A blueprint's task can use it without importing it."""
+        handler = self._host.handler
+        return handler.registry.app_of(handler.kind.name)
+
+    @property
     def state(self) -> Mapping[str, Any]:
         """What the `@app.lifespan` hooks have yielded in this process, such as `ctx.state["http"]`. It is read-only."""
         return self._host.hooks.state

@@ -6,7 +6,7 @@ from typing import Final
 
 from rota.io.clock import lease_clock
 from rota.io.process.trees.cpu_wait import CpuWait
-from rota.worker.children.child_messages import Message, RunEnded, Started, TimeoutPaused
+from rota.worker.children.child_messages import LoadingResource, Message, RunEnded, Started, TimeoutPaused
 from rota.worker.io.children.process_pool import ChildProcess
 from rota.worker.io.execution.host import Host
 from rota.worker.io.execution.timeouts.try_timeout import Pause, TryTimeout
@@ -68,6 +68,8 @@ class ChildTimeout:
             self._schedule()
         elif isinstance(message, TimeoutPaused):
             self._timeout.hold(Pause.MACHINE, message.paused)
+        elif isinstance(message, LoadingResource):
+            self._timeout.hold(Pause.RESOURCE, message.paused)
         elif isinstance(message, RunEnded):
             self._report = message
 

@@ -39,6 +39,8 @@ class Pause(Enum):
     """It waits for the threads of its steps."""
     MACHINE = auto()
     """One of its calls waits for an exec server or a runner. This pause lapses unless it is repeated."""
+    RESOURCE = auto()
+    """It waits for a resource to load."""
 
 
 class TryTimeout:

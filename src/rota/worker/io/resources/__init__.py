@@ -1,0 +1,1 @@
+"""Provides the parameters that a task declares with `rota.Depends`."""
