@@ -47,8 +47,8 @@ from rota.worker.completions import transitions
 from rota.worker.handlers.handler import Handler
 from rota.worker.handlers.markers import dependencies_of
 from rota.worker.io.hooks.calls import run_without_loop
-lazy from rota.testing.chunks import ChunkRun
 from rota.worker.io.hooks.state import ResourceScope
+lazy from rota.testing.chunks import ChunkRun
 lazy from rota.worker.handlers import providers
 lazy from rota.worker.io.resources import loads
 
