@@ -23,7 +23,7 @@ from tools.docs.markup import table
 CODE_COLUMNS: Final = 88
 TEXT_COLUMNS: Final = 120
 OPTION_TABLES: Final = {
-    **dict.fromkeys(("HandlerOptions", "KindOptions"), "[task options](#task-options)"),
+    **dict.fromkeys(("HandlerOptions", "KindOptions", "TaskOptions"), "[task options](#task-options)"),
     **dict.fromkeys(("JobOptions", "EnqueueOptions", "RunOptions"), "[enqueue options](#enqueue-options)"),
     "StepOptions": "[step options](#step-options)",
 }

@@ -48,7 +48,7 @@ from rota.worker.handlers.job_options import (
     FOR_ENQUEUE,
     RETRY_OPTIONS,
     HandlerOptions,
-    KindOptions,
+    TaskOptions,
     kind_fields,
     with_defaults,
 )
@@ -65,8 +65,10 @@ lazy from rota.tasks.io.task import MakeTask, Task, TaskDecorator, check_takes, 
 lazy from rota.worker.claiming.budget import check_roles, default_limit
 lazy from rota.worker.completions.time_limit import default_quiet_s
 lazy from rota.worker.handlers.chunk_options import for_chunks
+lazy from rota.worker.handlers.former_jobs import aliases_by_task, under_each_name, with_former_names
 lazy from rota.worker.handlers.handler import (
     CHUNKING,
+    FORMER,
     PAYLOAD_TYPE,
     PREFORK,
     Handler,
@@ -164,13 +166,13 @@ class TaskDecorators:
 
     @overload
     def task[**P, T](
-        self, function: Callable[P, T], /, *, name: str | None = None, **options: Unpack[KindOptions]
+        self, function: Callable[P, T], /, *, name: str | None = None, **options: Unpack[TaskOptions]
     ) -> Task[P, T]: ...
     @overload
     def task(
-        self, function: str | None = None, /, *, name: str | None = None, **options: Unpack[KindOptions]
+        self, function: str | None = None, /, *, name: str | None = None, **options: Unpack[TaskOptions]
     ) -> TaskDecorator: ...
-    def task(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[KindOptions]) -> Any:
+    def task(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[TaskOptions]) -> Any:
         """Registers an ordinary function, plain or async, as a task: `send_email.enqueue(7)` adds a job that calls it.
 
         Use it as `@app.task`, with options as `@app.task(max_tries=5)`, or with a name as `@app.task("mail.send")`.
@@ -179,7 +181,7 @@ class TaskDecorators:
         Args:
             function: The function, or the task's name.
             name: The task's name, which is stored with its jobs. The default is the function's name.
-            **options: The options of `job`, except `payload`.
+            **options: The options of `job` except `payload`, and `aliases` and `upgrade`.
 
         Raises:
             SettingsError: An option is invalid, the name is taken, or the function cannot be a task.
@@ -197,7 +199,7 @@ class TaskDecorators:
         size: int = ...,
         wait_s: Duration = ...,
         name: str | None = None,
-        **options: Unpack[KindOptions],
+        **options: Unpack[TaskOptions],
     ) -> ChunkTask[Item, P, R]: ...
     @overload
     def chunk_task(
@@ -208,7 +210,7 @@ class TaskDecorators:
         size: int = ...,
         wait_s: Duration = ...,
         name: str | None = None,
-        **options: Unpack[KindOptions],
+        **options: Unpack[TaskOptions],
     ) -> ChunkTaskDecorator: ...
     def chunk_task(
         self,
@@ -218,7 +220,7 @@ class TaskDecorators:
         size: int = 100,
         wait_s: Duration = 0.1,
         name: str | None = None,
-        **options: Unpack[KindOptions],
+        **options: Unpack[TaskOptions],
     ) -> Any:
         """Registers a function that takes a list as a task: `embed.enqueue(item)` adds a job, and jobs share calls.
 
@@ -409,7 +411,7 @@ class TaskDecorators:
                 "An app can schedule a blueprint's task after app.include."
             )
         if options or name not in (None, task.name):
-            check_names(options, known=KindOptions, where=f"The schedule of task {task.name!r}", error=SettingsError)
+            check_names(options, known=TaskOptions, where=f"The schedule of task {task.name!r}", error=SettingsError)
             option = next(iter(options), "name")
             raise SettingsError(f"The schedule of task {task.name!r} has the option {option}: give it to @app.task.")
         if task.name in self._passes:
@@ -484,7 +486,7 @@ class Declarations(TaskDecorators, HookDecorators):
 
     @cached_property
     def _handlers(self) -> dict[str, Handler]:
-        """The tasks by name, with the defaults and limits of the settings applied.
+        """The tasks by name and by alias, with the defaults and limits of the settings applied.
 
         Raises:
             SettingsError: A task is invalid, or a limit is set for an unknown task.
@@ -528,7 +530,20 @@ class Declarations(TaskDecorators, HookDecorators):
         if unknown:
             known = ", ".join(sorted(handlers)) or "none"
             raise SettingsError(f"{unknown[0]} limits a task that this program does not have. Its tasks: {known}.")
+        for name, aliases in self._aliases().items():
+            handlers |= under_each_name(handlers[name], aliases)
         return handlers
+
+    def _aliases(self) -> dict[str, tuple[str, ...]]:
+        """Returns the former names of each task that has any. Raises `SettingsError` if two tasks have one name."""
+        functions = {name: function for name, (function, _options) in self._functions.items()}
+        return aliases_by_task(functions) if any(hasattr(one, FORMER) for one in functions.values()) else {}
+
+    def _settings_with_aliases(self) -> Settings:
+        """Returns the settings, in which a role that lists a task also lists its former names."""
+        if aliases := self._aliases():
+            return replace(self.settings, roles=with_former_names(self.settings.roles, aliases))
+        return self.settings
 
     def _check_declarations(self) -> None:
         """Raises `SettingsError` if jobs would not run as written. Only a program that is fully imported shows that."""
@@ -546,7 +561,7 @@ class Declarations(TaskDecorators, HookDecorators):
         queues = {name: handler.kind.queue for name, handler in self._handlers.items()}
         self._check_declarations()
         check_roles(self.settings, queues.values())
-        taken = kinds_of(self.settings.role, kinds=queues, table=self.settings.roles)
+        taken = kinds_of(self.settings.role, kinds=queues, table=self._settings_with_aliases().roles)
         if self.settings.queue:
             self._served()  # It validates the names.
             return dict(self._handlers)
@@ -554,7 +569,7 @@ class Declarations(TaskDecorators, HookDecorators):
 
     def _served(self) -> Served:
         queues = {name: handler.kind.queue for name, handler in self._handlers.items()}
-        return served_by(self.settings, kinds=queues, ordered=self._ordered_queues)
+        return served_by(self._settings_with_aliases(), kinds=queues, ordered=self._ordered_queues)
 
     def new[PayloadT](
         self,

@@ -29,7 +29,7 @@ from rota.webhooks.io.kind import WebhookKind
 from rota.worker.claiming.budget import concurrency_of
 from rota.worker.claiming.overtaking import ExecShare
 from rota.worker.completions.time_limit import with_recovery_time
-from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.handler import FORMER, Handler
 from rota.worker.io.children.pooling import in_children, variable_of
 from rota.worker.io.consumer import Consumer, WorkerHandle
 from rota.worker.io.journals import Journals
@@ -121,8 +121,9 @@ def update_worker(worker: WorkerHandle, app: Declarations) -> None:
 
 def _handlers_of(app: Declarations) -> dict[str, Handler]:
     handlers = in_children(app._taken(), app=app) if app.settings.pool == "process" else app._taken()
-    if included := app._blueprint_kinds & handlers.keys():
-        # A blueprint's module does not import the app, which its tasks need in a child process to enqueue.
+    if included := {name for name, one in handlers.items() if name in app._blueprint_kinds or hasattr(one.function, FORMER)}:
+        # A blueprint's module does not import the app, which its tasks need in a child process to enqueue. Nor does
+        # that of a function which gets its `upgrade` elsewhere.
         with suppress(SettingsError):
             # A main file may create the app under its guard, or be unsafe to run twice.
             if (app_at := variable_of(app))[0] != "__main__":
@@ -133,7 +134,8 @@ def _handlers_of(app: Declarations) -> dict[str, Handler]:
 def _declared_by(app: Declarations) -> Mapping[str, DeclaredKind]:
     kinds = [handler.kind for handler in app._handlers.values()]
     signatures = {kind: one.as_json() for kind, one in app._registry.signatures().items()}
-    return declared_kinds(kinds, table=app.settings.roles, time_zone=django_setting.time_zone(), signatures=signatures)
+    table = app._settings_with_aliases().roles
+    return declared_kinds(kinds, table=table, time_zone=django_setting.time_zone(), signatures=signatures)
 
 
 def _exec_stats(compute: ComputeClients, loop: asyncio.AbstractEventLoop | None) -> ExecStats | None:

@@ -25,6 +25,7 @@ DECLARE
     paused_queues text[];
     span          tstzrange;
     running       record;
+    aliased       record;
     by_tenant     jsonb := '{}';
     generation    bigint;
     room          bigint := free;       -- how many more chunks may start
@@ -72,6 +73,11 @@ BEGIN
     IF rate_calls IS NOT NULL THEN
         SELECT least(room, rate_calls - coalesce(sum(s.jobs), 0)) INTO room
         FROM :"schema".starts_in_window(of_kind, rate_s, clock) AS s;
+    END IF;
+    IF counts OR rate_calls IS NOT NULL THEN
+        aliased := :"schema".room_with_aliases(of_kind, fleet_limit, tenant_limit IS NOT NULL, rate_calls, rate_s, clock);
+        room := least(room, aliased.room);
+        by_tenant := coalesce(aliased.by_tenant, by_tenant);
     END IF;
 
     is_cut_short := false;
@@ -217,7 +223,8 @@ DECLARE
 BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended(:'schema' || ' claims ' || of_kind, 0));
     clock := coalesce(at, clock_timestamp());
-    IF rate_calls <= (SELECT sum(s.jobs) FROM :"schema".starts_in_window(of_kind, rate_s, clock) AS s) THEN
+    IF rate_calls <= (SELECT sum(s.jobs) FROM :"schema".starts_in_window(of_kind, rate_s, clock) AS s)
+       OR (:"schema".room_with_aliases(of_kind, NULL, false, rate_calls, rate_s, clock)).room <= 0 THEN
         RETURN false;
     END IF;
     PERFORM :"schema".add_starts(of_kind, rate_s, clock, 1);

@@ -9,6 +9,7 @@ CREATE TABLE :"schema".declared_kinds (
     limits              jsonb       NOT NULL,  -- as in servers.limits: fleet, tenant, fair, rate_count and rate_s
     time_zone           text,  -- TIME_ZONE of its Django project: see default_schedule_zone
     signature           jsonb,  -- its parameters, for filters: see rota.queue.payloads.signatures
+    other_names         text[],  -- the other names of a task with aliases: see room_with_aliases
     CONSTRAINT declared_kinds_pkey PRIMARY KEY (kind)
 );
 
@@ -28,16 +29,19 @@ CREATE TABLE :"schema".role_capacities (
 CREATE FUNCTION :"schema".worker_registered() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $function$
 BEGIN
-    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone, signature)
+    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone, signature, other_names)
     SELECT k.key, ARRAY(SELECT jsonb_array_elements_text(k.value -> 'roles')), k.value -> 'limits',
-           k.value ->> 'time_zone', (k.value ->> 'signature')::jsonb
+           k.value ->> 'time_zone', (k.value ->> 'signature')::jsonb,
+           CASE WHEN k.value ? 'other_names' THEN ARRAY(SELECT jsonb_array_elements_text(k.value -> 'other_names')) END
     FROM jsonb_each(NEW.declared) AS k
     ORDER BY k.key COLLATE "C"
-    -- A worker of the previous release declares no signature.
+    -- A worker of the previous release declares neither a signature nor other names.
     ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits, time_zone = EXCLUDED.time_zone,
-                                     signature = coalesce(EXCLUDED.signature, d.signature)
-    WHERE (d.roles, d.limits, d.time_zone, d.signature)
-          IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits, EXCLUDED.time_zone, coalesce(EXCLUDED.signature, d.signature));
+                                     signature = coalesce(EXCLUDED.signature, d.signature),
+                                     other_names = coalesce(EXCLUDED.other_names, d.other_names)
+    WHERE (d.roles, d.limits, d.time_zone, d.signature, d.other_names)
+          IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits, EXCLUDED.time_zone, coalesce(EXCLUDED.signature, d.signature),
+                            coalesce(EXCLUDED.other_names, d.other_names));
     RETURN NULL;
 END
 $function$;

@@ -67,6 +67,7 @@ DECLARE
     clock      timestamptz;
     paused     text[];
     running    record;
+    aliased    record;
     by_tenant  jsonb;
     generation bigint;
     awaited    uuid[];
@@ -102,6 +103,11 @@ BEGIN
     IF rate_jobs IS NOT NULL THEN
         SELECT least(room, rate_jobs - coalesce(sum(s.jobs), 0)) INTO room
         FROM :"schema".starts_in_window(kind, rate_s, clock) AS s;
+    END IF;
+    IF counts OR rate_jobs IS NOT NULL THEN
+        aliased := :"schema".room_with_aliases(kind, fleet_limit, tenant_limit IS NOT NULL, rate_jobs, rate_s, clock);
+        room := least(room, aliased.room);
+        by_tenant := coalesce(aliased.by_tenant, by_tenant);
     END IF;
 
     -- By turns: one job of each tenant from the one behind the last turn on, once around; then equal shares of what is

@@ -85,7 +85,7 @@ class Memory:
         self._warned: set[Any] = set()
         self._store = MemoryStore(clock=clock, random=self._random)
         self._store.rows.on_run_after = self._on_run_after
-        self._picker = JobPicker(self._store, app._handlers, app.settings.roles)
+        self._picker = JobPicker(self._store, app._handlers, app._settings_with_aliases().roles)
         app._check_declarations()
         self._draining = False
         self._resources = ResourceScope(loads_inline=True)

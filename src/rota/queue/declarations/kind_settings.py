@@ -72,7 +72,9 @@ class KindSettings:
         stall_s: The declared `lease_s`, if the setting `recovery_s` has shortened it. It adds to `quiet_s`.
         step_threads: A fixed limit on the plain step functions that one job runs at once.
         chunking: How the jobs of a chunk task share calls.
+        other_names: The other names of a task with `aliases`. Each is a kind, and they share the task's limits.
         has_default_limit: Whether neither the code, a setting nor an operator has stated `limit`.
+        shares_limit_with: Those of `other_names` whose jobs count against `limit`.
     """
 
     name: str
@@ -106,7 +108,14 @@ class KindSettings:
     step_threads: int | None = None
     chunking: Chunking | None = None
     on_failure_priority: int | None = None
+    other_names: tuple[str, ...] = ()
     has_default_limit: bool = field(default=False, compare=False)
+    shares_limit_with: tuple[str, ...] = field(default=(), init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        # The CPU slots are shared anyway, and a default limit promises nothing.
+        is_stated = not (self.has_default_limit or self.cpu_bound)
+        object.__setattr__(self, "shares_limit_with", self.other_names if is_stated else ())
 
     def check(self) -> None:
         """Validates the settings.

@@ -17,12 +17,14 @@ class DeclaredKind:
         limits: Its limits across all workers, from `Limits.as_dict`.
         time_zone: The `TIME_ZONE` of its Django project.
         signature: Its parameters, from `Signature.as_json`.
+        other_names: The other names of its task, with which it shares its limits.
     """
 
     roles: Sequence[str]
     limits: Mapping[str, int | float | bool]
     time_zone: str | None = None
     signature: str | None = None
+    other_names: Sequence[str] = ()
 
 
 def declared_kinds(
@@ -37,7 +39,7 @@ def declared_kinds(
     declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {})}
     for kind in kinds:
         roles = roles_of_kind(kind.name, kind.queue, table=table)
-        declared[kind.name] = DeclaredKind(roles, kind.limits.as_dict(), time_zone, signatures.get(kind.name))
+        declared[kind.name] = DeclaredKind(roles, kind.limits.as_dict(), time_zone, signatures.get(kind.name), kind.other_names)
     return declared
 
 

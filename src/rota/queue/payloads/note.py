@@ -50,6 +50,7 @@ class Note(Struct, omit_defaults=True):
         is_final: Whether a run has used the value, so that only a change of its classes may change it.
         is_required: Whether a reader that lacks one of the classes must fail, even if that is of another program.
         is_new: Whether the previous release would misread the value; see `schema/previous_release.sql`.
+        is_current: Whether a payload has the current parameters, although its job has a former name of the task.
         snapshot: The value as the job has first received it.
         merge_rules: For a payload with a merge key; see `merging`.
         merge_class: Likewise; see `merging.Rules`.
@@ -77,6 +78,7 @@ class Note(Struct, omit_defaults=True):
     is_final: bool = False
     is_required: bool = False
     is_new: bool = False
+    is_current: bool = False
     snapshot: Snapshot | None = None
     merge_rules: Any = None
     merge_class: str | None = None

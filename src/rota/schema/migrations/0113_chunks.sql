@@ -9,3 +9,6 @@ ALTER TABLE :"schema".open_jobs
 
 -- A replace key with cancel_running names the new job in its request.
 ALTER TABLE :"schema".pending_cancels ADD COLUMN replaces boolean NOT NULL DEFAULT false;
+
+-- Links the names of a task that has aliases.
+ALTER TABLE :"schema".declared_kinds ADD COLUMN other_names text[];

@@ -20,14 +20,15 @@ from rota.queue.new_job import expired_job
 from rota.queue.payloads.expiry import has_expired
 from rota.queue.payloads.noted import decoder
 from rota.reflection.introspection import as_quoted
-from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler
-from rota.worker.handlers.job_options import EnqueueOptions, KindOptions
+from rota.worker.handlers.handler import FORMER, PAYLOAD_TYPE, Handler
+from rota.worker.handlers.job_options import EnqueueOptions, TaskOptions
 from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.execution.current import CURRENT
-from rota.worker.io.execution.task_handler import HANDLER, injected, task_handler
+from rota.worker.io.execution.task_handler import HANDLER, forbid_generating, injected, task_handler
 from rota.worker.io.execution.wrappers import shape_of
 lazy from rota.steps.results import result_decoder
 lazy from rota.tasks.io.direct_call import direct_call
+lazy from rota.worker.handlers.former_jobs import checked_former
 
 _CELERY_METHODS: Final = {
     "delay": "enqueue(…)",
@@ -220,8 +221,14 @@ def declare(
     name = name or app._default_name(function)
     if not name:
         raise SettingsError(f"A {type(function).__name__} has no name of its own: use app.task(function, name=…).")
-    check_names(options, known=KindOptions, where=f"Task {name!r}", error=SettingsError)
+    check_names(options, known=TaskOptions, where=f"Task {name!r}", error=SettingsError)
     task = make(function, name=str(name), app=app)
+    options = dict(options)
+    aliases, upgrade = options.pop("aliases", None), options.pop("upgrade", None)
+    if aliases is not None or upgrade is not None:
+        setattr(task._handler, FORMER, checked_former(task.name, task._arguments, aliases=aliases, upgrade=upgrade))
+    if upgrade is not None:
+        forbid_generating(task._handler)
     app.job(task.name, payload=task._arguments, **options)(task._handler)
     introduce(task, app._registry)
     return task
@@ -230,7 +237,9 @@ def declare(
 def introduce(task: Task[..., Any], registry: Registry) -> None:
     """Makes a registry that has a task's handler recognize the task and its function, and decode its results."""
     registry.mark(task.function, task.name)
-    registry.result_decoders[task.name] = functools.partial(_result_of, task)
+    former = getattr(task._handler, FORMER, None)
+    for name in (task.name, *(former.aliases if former else ())):
+        registry.result_decoders[name] = functools.partial(_result_of, task)
     # A registry recognizes the task by the attributes of its handler.
     vars(task).update(vars(task._handler))
     for method in _ENQUEUE_METHODS:

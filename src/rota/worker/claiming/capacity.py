@@ -59,6 +59,8 @@ class Slots:
     sharing: frozenset[str] = frozenset()
     """The kinds of the budget. It is empty if their own limits keep them within it."""
     cpu_bound: tuple[str, ...] = ()
+    aliased: tuple[str, ...] = ()
+    """The kinds that share their limit with other names of their task."""
     line: dict[str, float] = field(default_factory=dict)
     """The time of each kind's last turn in a claim, oldest first."""
     in_reserve: set[str] = field(default_factory=set)
@@ -76,6 +78,7 @@ class Slots:
         self.running = self.held.counts["task"]
         self.line = dict.fromkeys(sorted(self.kinds.keys() - self.line.keys()), -inf) | self.line
         self.cpu_bound = tuple(name for name, kind in self.kinds.items() if kind.cpu_bound)
+        self.aliased = tuple([name for name, kind in self.kinds.items() if kind.shares_limit_with])
         if self.sharing or sum(self.kinds[name].limit for name in self.budget.kinds) > self.budget.size:
             self.sharing = self.budget.kinds
             self.held.set_budget_kinds(self.sharing)
@@ -93,6 +96,8 @@ class Slots:
         room = kind.limit
         if "task" in limits:
             room -= counts["task"].get(name, 0)
+            for other in kind.shares_limit_with:
+                room -= counts["task"].get(other, 0)
             if kind.cpu_bound:
                 room = min(room, self._cpus_left(is_urgent=is_urgent))
         if "allowance" in limits and room > 0 and name in self.allowances:
@@ -167,6 +172,14 @@ class Slots:
             shares[one.kind] = min(one.free, -(-left // (len(requests) - number)))
             left -= shares[one.kind]
         return shares
+
+    def one_name_each(self, requests: Iterable[ClaimRequest]) -> set[str]:
+        """Returns the kinds that get the free slots of a task with aliases in one claim: the first of each task."""
+        chosen: set[str] = set()
+        for one in requests:
+            if chosen.isdisjoint(self.kinds[one.kind].shares_limit_with):
+                chosen.add(one.kind)
+        return chosen
 
     def had_turn(self, name: str, *, now: float) -> None:
         """Moves a kind to the end of the line."""

@@ -164,6 +164,8 @@ class Competition:
             requests = [structs.replace(one, ceiling=self.ceilings.get(one.kind)) for one in requests]
         if len(self.slots.cpu_bound) > 1:
             requests = self._within_cpus(requests, places)
+        if self.slots.aliased:
+            requests = self._within_aliases(requests)
         if kinds := self.prefetching_kinds():
             requests = self.prefetcher.extend(requests, among=kinds, now=now)
         else:
@@ -181,6 +183,12 @@ class Competition:
         due = sorted(filter(self.due.may_fill, bound), key=lambda one: (-self.due.highest[one.kind], one.running))
         shares = dict.fromkeys(self.slots.cpu_bound, 0) | self.slots.cpu_shares(due)
         return [structs.replace(one, free=shares[one.kind]) if one.kind in shares else one for one in requests]
+
+    def _within_aliases(self, requests: Sequence[ClaimRequest]) -> Sequence[ClaimRequest]:
+        """Gives the slots of a task with aliases to one of its names. The others remain as rivals."""
+        highest = self.due.highest
+        chosen = self.slots.one_name_each(sorted(requests, key=lambda one: -highest.get(one.kind, -inf)))
+        return [one if one.kind in chosen else structs.replace(one, free=0) for one in requests]
 
     # The reserve
 
@@ -285,7 +293,7 @@ class Refills:
     def _is_unlimited(self, name: str) -> bool:
         slots = self._slots
         kind = slots.kinds[name]
-        return slots.accepts(name) and not (kind.limits or kind.chunking or kind.cpu_bound or name in slots.allowances)
+        return slots.accepts(name) and not (kind.limits or kind.chunking or kind.cpu_bound or kind.shares_limit_with or name in slots.allowances)
 
     def record(self, claim: Claim, *, sent_at: float, now: float) -> None:
         """Records how long a claim has taken."""

@@ -95,6 +95,9 @@ def divide(requests: Sequence[ClaimRequest], slots: Slots) -> list[ClaimRequest]
     Beyond CLAIM_MAX jobs, kinds with few slots get all of theirs and the others share the rest. A kind with a
     thousand slots therefore never crowds out another.
     """
+    if slots.aliased:
+        chosen = slots.one_name_each(requests)
+        requests = [one for one in requests if one.kind in chosen]
     cpu_shares = {}
     if slots.cpu_bound:
         cpu_shares = slots.cpu_shares([one for one in requests if one.kind in slots.cpu_bound])

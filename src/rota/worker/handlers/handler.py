@@ -37,6 +37,8 @@ CHUNKING = "__rota_chunking__"
 """The function attribute with the `Chunking` that a chunk task's decorator was given."""
 CHUNK_HANDLER = "chunk__rota_handler__"
 """The attribute of a task's handler with the handler that wraps it for a chunk task."""
+FORMER = "__rota_former__"
+"""The function attribute with a task's `aliases` and `upgrade`, if it has either."""
 FRAMEWORK_TASK = "__rota_framework_task__"
 """The function attribute with the task of Django that a handler runs. That has its function in `func`."""
 CANNOT_REPORT = "__rota_cannot_report__"
@@ -143,6 +145,8 @@ def make_handler(
         decode = decoder(payload_type)
     except (TypeError, NameError) as error:
         raise SettingsError(f"The payload type of task {name!r} cannot be read from JSON: {error}.") from None
+    if (former := getattr(function, FORMER, None)) is not None:
+        decode = former.decoder(name) or decode
     kind.check()
     TASK_PACKAGES.add(str(getattr(function, "__module__", "")).partition(".")[0])
     call = function if inject is None else inject(function, name=name)

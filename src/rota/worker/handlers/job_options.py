@@ -91,6 +91,16 @@ class KindOptions(TypedDict, total=False):
     or would miss an asyncio timeout. See docs/guide/steps.md."""
 
 
+class TaskOptions(KindOptions, total=False):
+    """The options of `App.task`."""
+
+    aliases: list[str] | tuple[str, ...]
+    """The task's former names, whose jobs it runs too. See docs/guide/tasks.md#changing-a-task."""
+    upgrade: Callable[[dict[str, Any]], Mapping[str, Any]] | None
+    """Takes the stored arguments of a job that has a former name or does not fit the parameters, and returns the
+    current ones."""
+
+
 class HandlerOptions(KindOptions, total=False):
     """The options of `App.job`."""
 

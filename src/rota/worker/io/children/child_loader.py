@@ -36,7 +36,7 @@ from rota.worker.children.child_messages import (
 )
 from rota.worker.children.import_paths import CHILD_MAIN, ModulePath
 from rota.worker.completions import transitions
-from rota.worker.handlers.handler import PAYLOAD_TYPE, Handler, make_handler
+from rota.worker.handlers.handler import FORMER, PAYLOAD_TYPE, Handler, make_handler
 from rota.worker.handlers.task_arguments import Arguments
 from rota.worker.io.children.child_host import ChildHost
 from rota.worker.io.execution.task_handler import find_handler, injected
@@ -174,6 +174,7 @@ def _import_handler(target: HandlerPath, kind: str, app: int) -> Handler:
     found = find_handler(found, target.name, kind=kind)
     payload_type = getattr(found, PAYLOAD_TYPE, Any)
     declared = payload_type.function if isinstance(payload_type, Arguments) else found
-    registry = registry_of(declared, kind=kind, fingerprint=app)
+    name = getattr(found, FORMER).name if hasattr(found, FORMER) else kind
+    registry = registry_of(declared, kind=name, fingerprint=app)
     settings = KindSettings(name=kind, isolation="process", payload_type=payload_type)
     return make_handler(found, registry=registry, kind=settings, inject=injected)

@@ -75,6 +75,11 @@ def _is_async(function: Callable[..., Any]) -> bool:
     return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
 
 
+def forbid_generating(handler: Callable[..., Any]) -> None:
+    """Makes a child process load this very handler, because one that it generated would lack the task's `upgrade`."""
+    handler.__qualname__ = handler.__qualname__.replace(f".{_HANDLER_OR_NEW}", f".{HANDLER}")
+
+
 def find_handler(module: Any, path: str, *, kind: str) -> Any:
     """Returns the handler, of a task or not, that has this qualified name in a module."""
     if path.endswith(f".{CHUNK_HANDLER}"):

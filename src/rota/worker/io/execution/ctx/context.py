@@ -37,6 +37,7 @@ from rota.steps.io.leaving import Leaving
 from rota.steps.io.queue_calls import QueueCalls
 from rota.steps.io.run import StepRun
 from rota.steps.io.step_try import CurrentStep, step_should_stop
+from rota.worker.handlers.handler import FORMER
 from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.io.execution.ctx.batch_results import BatchResults
 from rota.worker.io.execution.ctx.borrowed import BorrowedConnection
@@ -251,6 +252,8 @@ class Context(StepCalls):
                 if current.jobs[0].kind != job.kind:
                     raise EnqueueError("An enqueue middleware cannot change the task of a job that runs again.")
                 text = payload_of(current.jobs[0])
+        if (former := getattr(handler.function, FORMER, None)) is not None:
+            text = former.next_payload(self.job.kind, text)
         # A payload that the handler cannot read would replace the job's state for good.
         handler.decode(text)
         return text

@@ -1,0 +1,78 @@
+"""The names under which a task with `aliases` runs jobs."""
+
+from dataclasses import dataclass
+
+import pytest
+
+import rota
+from rota.testing import in_memory
+
+
+@dataclass
+class Receipt:
+    cents: int
+
+
+def new_app(**settings):
+    return rota.App(settings=rota.Settings(**settings))
+
+
+async def awaited(arguments): ...
+
+
+def test_an_alias_of_a_blueprints_task_has_its_options_and_its_result_type():
+    app, blueprint = new_app(), rota.Blueprint()
+
+    @blueprint.task(aliases=["bill"], max_tries=7)
+    def charge(cents: int) -> Receipt:
+        return Receipt(cents)
+
+    app.include(blueprint)
+    with in_memory(app) as queue:
+        job = app.sync.enqueue("bill", {"cents": 5})
+        (ran,) = queue.sync.drain()
+        assert (ran.job.task, ran.job.max_tries) == ("bill", 7)
+        assert app.sync.result(job) == Receipt(5)
+    assert charge.new(1).kind == "charge"
+
+
+def test_a_role_that_lists_a_task_runs_its_aliases():
+    app = new_app(roles={"billing": ["charge"]}, role=("billing",))
+    app.task(lambda: None, name="charge", aliases=["bill"])
+    app.task(lambda: None, name="other", aliases=["another"])
+    assert app._taken().keys() == {"charge", "bill"}
+
+
+def test_only_the_current_name_has_the_schedule():
+    app = new_app()
+    app.every(60)(app.task(lambda: None, name="report", aliases=["summary"]))
+    assert {name: one.kind.is_periodic for name, one in app._handlers.items()} == {"report": True, "summary": False}
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"aliases": "bill"},
+        {"aliases": [1]},
+        {"aliases": [""]},
+        {"aliases": ["x" * 201]},
+        {"aliases": ["charge"]},
+        {"upgrade": "name"},
+        {"upgrade": awaited},
+    ],
+)
+def test_invalid_options_are_refused(options):
+    with pytest.raises(rota.SettingsError, match="Task 'charge' has"):
+        new_app().task(lambda: None, name="charge", **options)
+
+
+@pytest.mark.parametrize(
+    ("other", "problem"),
+    [({"name": "bill"}, "another task's name"), ({"name": "pay", "aliases": ["bill"]}, "an alias of task 'charge'")],
+)
+def test_two_tasks_cannot_run_the_jobs_of_one_name(other, problem):
+    app = new_app()
+    app.task(lambda: None, name="charge", aliases=["bill"])
+    app.task(lambda: None, **other)
+    with pytest.raises(rota.SettingsError, match=problem):
+        app._taken()
