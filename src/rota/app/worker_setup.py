@@ -121,7 +121,8 @@ def update_worker(worker: WorkerHandle, app: Declarations) -> None:
 
 def _handlers_of(app: Declarations) -> dict[str, Handler]:
     handlers = in_children(app._taken(), app=app) if app.settings.pool == "process" else app._taken()
-    if included := {name for name, one in handlers.items() if name in app._blueprint_kinds or hasattr(one.function, FORMER)}:
+    with_former = {name for name, handler in handlers.items() if hasattr(handler.function, FORMER)}
+    if included := (app._blueprint_kinds & handlers.keys()) | with_former:
         # A blueprint's module does not import the app, which its tasks need in a child process to enqueue. Nor does
         # that of a function which gets its `upgrade` elsewhere.
         with suppress(SettingsError):

@@ -36,7 +36,8 @@ TASKS = """
 def test_an_old_worker_leaves_new_arguments_to_a_new_one_which_also_runs_former_jobs(site):
     site.write(TASKS.format(field="euros", parameters="euros", options=""))
     site.sql("SELECT rota.enqueue(kind, '{\"cents\": 5}') FROM unnest('{coroutine,child}'::text[]) AS kind")
-    site.sql("""SELECT rota.enqueue('chunk', '{"item": {"cents": 5}}'), rota.enqueue('chunk', '{"item": {"euros": 1}}')""")
+    for item in ('{"item": {"cents": 5}}', '{"item": {"euros": 1}}'):
+        site.sql("SELECT rota.enqueue('chunk', %s::jsonb)", item)
     assert site.rota("worker", "shop:app", "--burst").status == 0
     waiting = site.sql("SELECT id, tries FROM rota.open_jobs WHERE unknown_since IS NOT NULL ORDER BY id")
     assert [tries for _, tries in waiting] == [0, 0, 0]

@@ -39,7 +39,9 @@ def declared_kinds(
     declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {})}
     for kind in kinds:
         roles = roles_of_kind(kind.name, kind.queue, table=table)
-        declared[kind.name] = DeclaredKind(roles, kind.limits.as_dict(), time_zone, signatures.get(kind.name), kind.other_names)
+        declared[kind.name] = DeclaredKind(
+            roles, kind.limits.as_dict(), time_zone, signatures.get(kind.name), kind.other_names
+        )
     return declared
 
 

@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: 75daa24dd2
+-- routines: 1d68dfe194
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,

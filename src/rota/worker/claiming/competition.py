@@ -293,7 +293,8 @@ class Refills:
     def _is_unlimited(self, name: str) -> bool:
         slots = self._slots
         kind = slots.kinds[name]
-        return slots.accepts(name) and not (kind.limits or kind.chunking or kind.cpu_bound or kind.shares_limit_with or name in slots.allowances)
+        shares_slots = kind.cpu_bound or kind.shares_limit_with or name in slots.allowances
+        return slots.accepts(name) and not (kind.limits or kind.chunking or shares_slots)
 
     def record(self, claim: Claim, *, sent_at: float, now: float) -> None:
         """Records how long a claim has taken."""

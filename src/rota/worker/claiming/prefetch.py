@@ -93,7 +93,14 @@ class Prefetcher:
         if kind.chunking:
             return False
         # A waiting job would take a share of these limits from a job that could run.
-        if kind.limits or kind.cpu_bound or kind.shares_limit_with or kind.exec or name in self.slots.allowances or name == WEBHOOK_KIND:
+        if (
+            kind.limits
+            or kind.cpu_bound
+            or kind.shares_limit_with
+            or kind.exec
+            or name in self.slots.allowances
+            or name == WEBHOOK_KIND
+        ):
             return False
         # A limit of 1 is a request for strict order, and a single try for a job that is not repeated.
         return self.enabled and 1 not in (kind.limit, self.slots.budget.size, kind.max_tries) and not kind.at_most_once
