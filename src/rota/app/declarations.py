@@ -239,7 +239,7 @@ class TaskDecorators:
         """
         if function is None or (isinstance(function, str) and name is None):
             return partial(self.chunk_task, size=size, wait_s=wait_s, name=function or name, **options)
-        return self._task(function, name, options, partial(ChunkTask, size=size, wait_s=wait_s))
+        return self._task(function, name, options, partial(ChunkTask[Any, ..., Any], size=size, wait_s=wait_s))
 
     def _task(self, function: Any, name: object, options: Mapping[str, Any], make: MakeTask) -> Task[..., Any]:
         return declare(self, function, name=name, options=options, make=make)

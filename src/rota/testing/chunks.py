@@ -87,9 +87,9 @@ class ChunkRun:
         try:
             context = ChunkContext(shared, payloads, host)
             entries = entries_of(await call_handler(shared, context, host, self.call), len(jobs))
-        except BaseException as error:
+        except BaseException as raised:
             self._keep_reports(jobs, host)
-            self._after_error(jobs, host, error, splitter)
+            self._after_error(jobs, host, raised, splitter)
             return
         self._keep_reports(jobs, host)
         if host.expired and len(jobs) > 1:

@@ -52,6 +52,7 @@ async def chunk_tasks() -> None:
     assert_type(check_all.enqueue(1), rota.Enqueued[None])
     assert_type(await name_all([1]), list[str])
     assert_type(await embed([Size(1)], factor=3), list[list[float] | Exception])
+    assert_type(weigh.new(1), rota.NewJob[Size])
     await app.enqueue_many([store.new(1)])
     await app.enqueue(store, {"item": 1})
     embed.enqueue([Size(1)])  # rejected

@@ -1,5 +1,8 @@
 """The in-memory queue calls and splits chunks as a worker does."""
 
+import functools
+from datetime import date, timedelta
+
 import pytest
 
 import rota
@@ -142,3 +145,38 @@ def test_run_one_calls_the_task_with_one_item(app):
         refused = queue.sync.run_one(double, {"item": 0})
         assert queue.jobs == []
     assert refused.state == "failed" and "cannot use steps" in refused.reason
+
+
+def test_declared_options_and_merge_keys_get_the_item(app):
+    calls = []
+
+    @app.chunk_task(options=lambda item: {"tenant": item["org"], "dedupe": rota.merge_key(item["org"])})
+    def index(changes: list[dict]) -> None:
+        calls.append(changes)
+
+    with in_memory(app) as queue:
+        for org, number in [("acme", 1), ("globex", 2), ("acme", 3)]:
+            index.enqueue({"org": org, "ids": [number]})
+        queue.sync.drain()
+    assert calls == [[{"org": "acme", "ids": [1, 3]}], [{"org": "globex", "ids": [2]}]]
+
+
+def test_a_blueprint_and_a_decorator_keep_the_types(app):
+    blueprint = rota.Blueprint()
+
+    def passing(function):
+        @functools.wraps(function)
+        def wrapper(*args, **kwargs):
+            return function(*args, **kwargs)
+
+        return wrapper
+
+    @blueprint.chunk_task("days.next")
+    @passing
+    def following(days: list[date], step: int = 1) -> list[date | rota.Fail]:
+        return [day + timedelta(step) for day in days]
+
+    app.include(blueprint)
+    assert following([date(2030, 1, 1)], step=2) == [date(2030, 1, 3)]
+    with in_memory(app, runs_at_once=True):
+        assert app.sync.result(following.enqueue(date(2030, 1, 1))) == date(2030, 1, 2)

@@ -4,7 +4,7 @@ import functools
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Protocol, overload
 
-from rota.queue.job import Enqueued
+from rota.queue.job import Enqueued, NewJob
 from rota.tasks.io.task import Task
 from rota.worker.handlers.chunk_items import entry_type
 from rota.worker.handlers.chunk_options import checked_chunking
@@ -35,7 +35,7 @@ class ChunkTask[Item, **P, R](Task[[Item], Any]):
         # These are the methods of `Task`, with other types.
         def __call__(self, items: list[Item], /, *args: P.args, **kwargs: P.kwargs) -> R: ...  # type: ignore[override]
 
-        @overload  # type: ignore[override]
+        @overload
         def enqueue(self: ChunkTask[Item, P, _MaybeAsync[None]], /, item: Item) -> Enqueued[None]: ...
         @overload
         def enqueue[T](self: ChunkTask[Item, P, _Entries[T]], /, item: Item) -> Enqueued[T]: ...
@@ -43,13 +43,21 @@ class ChunkTask[Item, **P, R](Task[[Item], Any]):
         def enqueue(self, /, item: Item) -> Enqueued[Any]: ...
         def enqueue(self, /, item: Item) -> Enqueued[Any]: ...
 
-        @overload  # type: ignore[override]
+        @overload
         async def aenqueue(self: ChunkTask[Item, P, _MaybeAsync[None]], /, item: Item) -> Enqueued[None]: ...
         @overload
         async def aenqueue[T](self: ChunkTask[Item, P, _Entries[T]], /, item: Item) -> Enqueued[T]: ...
         @overload
         async def aenqueue(self, /, item: Item) -> Enqueued[Any]: ...
         async def aenqueue(self, /, item: Item) -> Enqueued[Any]: ...
+
+        @overload
+        def new(self: ChunkTask[Item, P, _MaybeAsync[None]], /, item: Item) -> NewJob[None]: ...
+        @overload
+        def new[T](self: ChunkTask[Item, P, _Entries[T]], /, item: Item) -> NewJob[T]: ...
+        @overload
+        def new(self, /, item: Item) -> NewJob: ...
+        def new(self, /, item: Item) -> NewJob: ...
 
 
 class ChunkTaskDecorator(Protocol):

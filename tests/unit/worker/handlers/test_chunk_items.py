@@ -1,5 +1,6 @@
 """A job of a chunk task has one item and one result, whose types come from the lists of its function."""
 
+import functools
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -88,3 +89,13 @@ def test_a_function_that_cannot_take_just_a_list_is_refused(function, message):
 )
 def test_a_result_is_an_entry_that_is_no_exception(returned, entry):
     assert entry_type(returned) == entry
+
+
+def test_a_decorator_above_a_chunk_task_is_refused(monkeypatch):
+    app = rota.App()
+    task = app.chunk_task(plain)
+    monkeypatch.setitem(globals(), "plain", task)
+    app._check_declarations()
+    monkeypatch.setitem(globals(), "plain", functools.partial(task))
+    with pytest.raises(rota.SettingsError, match="would skip the decorator"):
+        app._check_declarations()
