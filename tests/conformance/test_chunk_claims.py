@@ -115,6 +115,16 @@ async def test_split_jobs_stay_among_themselves_and_do_not_wait(queue: Queue, li
     assert await chunks(queue, size=5, wait_s=60, limits=limits) == expected
 
 
+@pytest.mark.parametrize("limits", [NO_LIMITS, Limits(fair=True)])
+async def test_split_job_starts_behind_several_waiting_tenants(queue: Queue, limits) -> None:
+    split = await queue.add(tenant="c")
+    (job,) = await one_chunk(queue)
+    await queue.release_one(job.lease, chunk_max=2)
+    for tenant in "abcd":
+        await queue.add(tenant=tenant, priority=1)
+    assert await chunks(queue, wait_s=60, limits=limits) == [[split]]
+
+
 async def test_chunk_max_lasts_until_the_job_starts_afresh(queue: Queue) -> None:
     ids = await add(queue, 2)
     await queue.release(*(Release(job.lease, chunk_max=1) for job in await one_chunk(queue)))

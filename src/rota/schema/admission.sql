@@ -307,7 +307,7 @@ BEGIN
     RETURN (SELECT CASE WHEN sum(one.jobs) >= kind.fleet THEN labels[1:1]
                         ELSE array_agg((:"schema".job_labels(of_kind, one.tenant, of_queue))[5])
                                  FILTER (WHERE one.jobs >= kind.tenant AND one.tenant IS NOT NULL) END
-            FROM (SELECT o.tenant, count(*) AS jobs FROM :"schema".open_jobs AS o
+            FROM (SELECT o.tenant, :count_calls(o) AS jobs FROM :"schema".open_jobs AS o
                   WHERE o.state = 'leased' AND o.counted AND o.kind = of_kind AND (o.lease_until > clock) IS TRUE
                   GROUP BY o.tenant) AS one);
 END

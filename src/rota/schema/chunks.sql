@@ -31,10 +31,11 @@ DECLARE
     room          bigint := free;       -- how many more chunks may start
     tour          integer := 1;         -- 1: the tenants after the last turn, 2: none, 3: those up to it, 4: done
     listed_to     text := coalesce(turn_after, '');
+    stride        integer;
     line          text[] := '{}';       -- the tenants whose turns come next
     served        text[] := '{}';       -- those that get a further turn after them
     whose         text := '';
-    waiting       jsonb := '{}';        -- its keys are the tenants of the unripe groups
+    waiting       jsonb := '{}';        -- the tenants of the unripe groups; true: it has no other jobs
     passed        integer := 0;         -- how many of those were found one by one
     ripens_at     timestamptz;
     first_ripe_at timestamptz;
@@ -94,10 +95,11 @@ BEGIN
                 listed_to := '';
                 tour := 3;
             ELSIF tour < 4 THEN
+                stride := CASE WHEN passed < 2 THEN 8 ELSE 128 END;
                 line := :"schema".next_tenants(
-                    of_kind, listed_to, CASE WHEN tour = 3 THEN coalesce(turn_after, '') END, 8, clock, '{}');
+                    of_kind, listed_to, CASE WHEN tour = 3 THEN coalesce(turn_after, '') END, stride, clock, '{}');
                 listed_to := line[cardinality(line)];
-                tour := tour + (cardinality(line) < 8)::integer;
+                tour := tour + (cardinality(line) < stride)::integer;
             ELSE
                 EXIT WHEN served = '{}';
                 line := served;
@@ -108,6 +110,7 @@ BEGIN
             whose := line[1];
             line := line[2:];
             CONTINUE WHEN whose <> '' AND coalesce((by_tenant ->> whose)::bigint, 0) >= tenant_limit;
+            CONTINUE WHEN (waiting -> whose)::boolean;
             CONTINUE WHEN whose = ANY (paused) AND pausers = '{}';
             priorities := '{}';
         ELSE
@@ -142,7 +145,7 @@ BEGIN
             FROM (SELECT due.* FROM (:chunk_candidates(whose, -2147483648, reach)) AS due
                   WHERE due.tenant = whose AND due.chunk_max IS NULL LIMIT size) AS due;
             IF ripens_at > clock THEN
-                waiting := waiting || jsonb_build_object(whose, true);
+                waiting := waiting || jsonb_build_object(whose, false);
                 first_ripe_at := least(first_ripe_at, ripens_at);
                 passed := passed + 1;
                 IF passed = 2 THEN
@@ -152,7 +155,7 @@ BEGIN
                     INTO waiting, first_ripe_at
                     FROM (SELECT due.tenant, :ripens_at(due) AS ripens_at
                           FROM (:chunk_candidates(''::text, -2147483648, 5000)) AS due
-                          WHERE due.chunk_max IS NULL GROUP BY due.tenant) AS one
+                          GROUP BY due.tenant HAVING count(due.chunk_max) = 0) AS one
                     WHERE one.ripens_at > clock;
                 END IF;
                 -- The tenant may also have jobs that are being split.
@@ -177,7 +180,7 @@ BEGIN
                     LIMIT least(size, first.chunk_max)) AS locked) AS member;
         IF first.chunk_max IS NULL AND ripens_at > clock AND passed < 100 THEN
             -- Another claim has locked some of the jobs. It may leave them for the same reason, so try again soon.
-            waiting := waiting || jsonb_build_object(whose, true);
+            waiting := waiting || jsonb_build_object(whose, false);
             first_ripe_at := least(first_ripe_at, ripens_at, clock + make_interval(secs => 0.025 + 0.05 * random()));
             CONTINUE;
         END IF;

@@ -6,7 +6,7 @@
 CREATE TABLE :"schema".declared_kinds (
     kind                text        NOT NULL,
     roles               text[]      NOT NULL,
-    limits              jsonb       NOT NULL,  -- as in servers.limits: fleet, tenant, fair, rate_count and rate_s
+    limits              jsonb       NOT NULL,  -- as in servers.limits: see stored_limits in Python
     time_zone           text,  -- TIME_ZONE of its Django project: see default_schedule_zone
     signature           jsonb,  -- its parameters, for filters: see rota.queue.payloads.signatures
     other_names         text[],  -- the other names of a task with aliases: see room_with_aliases
@@ -165,6 +165,26 @@ BEGIN
 END
 $$;
 
+-- Like count_startable, but counts the calls of a chunk task. `room` is in calls, and the other limits are in jobs.
+CREATE FUNCTION :"schema".count_startable_chunks(of_kind text, room bigint, allowed jsonb, tenant_limit bigint,
+    by_turns boolean, size bigint) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    most  CONSTANT bigint := least(room * size, 100000);
+    seen  bigint;
+    calls bigint;
+BEGIN
+    SELECT coalesce(sum(head.jobs), 0), coalesce(sum(ceil(least(head.jobs, head.quota)::numeric / size)), 0) INTO seen, calls
+    FROM (SELECT count(*) AS jobs,
+                 CASE WHEN due.tenant IS NOT NULL THEN coalesce((allowed ->> due.tenant)::bigint, tenant_limit) END AS quota
+          FROM :"schema".first_due(of_kind, most + 1000) AS due GROUP BY due.tenant) AS head;
+    IF seen = most + 1000 AND calls * size < most THEN
+        -- Tenants that are paused or at their limit fill the head of the queue.
+        calls := greatest(calls, ceil(:"schema".count_startable(of_kind, most, allowed, tenant_limit, by_turns)::numeric / size));
+    END IF;
+    RETURN least(calls, room);
+END
+$$;
+
 -- The due jobs of a kind that may start although their tenant is paused.
 CREATE FUNCTION :"schema".jobs_passing_pauses(of_kind text, clock timestamptz) RETURNS TABLE (queue text)
     LANGUAGE sql STABLE AS $$
@@ -176,7 +196,7 @@ $$;
 -- In the following parts of demand, `kinds` and `wanted` are the kinds and the roles to count, or null for all.
 -- They run with its privileges and planner settings.
 
--- The given kinds, or else those with open jobs. Of their running jobs, `own` name no queue and `routed` a wanted one.
+-- The given kinds, or else those with open jobs. Of their running calls, `own` name no queue and `routed` a wanted one.
 CREATE FUNCTION :"schema".kinds_to_count(kinds text[], wanted text[])
     RETURNS TABLE (kind text, running numeric, own numeric, routed numeric, by_tenant jsonb) LANGUAGE sql STABLE AS $$
     WITH RECURSIVE queued(kind) AS (
@@ -191,8 +211,9 @@ CREATE FUNCTION :"schema".kinds_to_count(kinds text[], wanted text[])
                jsonb_object_agg(t.tenant, t.jobs) FILTER (WHERE t.tenant <> '') AS by_tenant
         FROM (SELECT o.kind, o.tenant, count(*) AS jobs, count(*) - count(o.queue) AS own,
                      count(o.queue) FILTER (WHERE wanted IS NULL OR o.queue = ANY (wanted)) AS routed
-              FROM :"schema".open_jobs AS o
-              WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.kind, o.tenant) AS t
+              FROM (SELECT o.kind, o.tenant, min(o.queue) AS queue FROM :"schema".open_jobs AS o
+                    WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY :call_of(o), o.kind, o.tenant) AS o
+              GROUP BY o.kind, o.tenant) AS t
         GROUP BY t.kind
     )
     SELECT k.kind, coalesce(running.jobs, 0), coalesce(running.own, 0), coalesce(running.routed, 0), running.by_tenant
@@ -249,6 +270,7 @@ END
 $$;
 
 -- Counts the jobs that are running or could start, and stops at `cap`. Kinds in doubt only raise a count of 0 to 1.
+-- The jobs of a chunk count as one, because they take one slot.
 CREATE FUNCTION :"schema".count_demand(kinds text[], wanted text[], cap integer, clock timestamptz) RETURNS integer
     LANGUAGE plpgsql STABLE AS $$
 #variable_conflict use_variable
@@ -264,6 +286,9 @@ DECLARE
     counts_own     boolean;  -- whether the jobs that name no queue count
     routed         bigint;
     allowed        jsonb;
+    size           bigint;  -- the jobs in one slot
+    tenant_jobs    bigint;
+    by_turns       boolean;
     room           bigint;
     jobs           bigint;
     total          bigint := 0;
@@ -281,6 +306,8 @@ BEGIN
     LOOP
         assessed := :"schema".assess_kind(this.kind, wanted, this.stored, fleet.workers, fleet.declared);
         limits := assessed.limits;
+        size := coalesce((limits ->> 'chunk_size')::bigint, 1);
+        tenant_jobs := (limits ->> 'tenant')::bigint * size;
         -- A role that no worker has declared may have taken over any kind.
         counts_own := NOT (assessed.is_foreign AND NOT (assessed.in_doubt AND new_role)) AND NOT (assessed.in_doubt AND wakes);
 
@@ -293,16 +320,18 @@ BEGIN
             FROM :"schema".starts_in_window(this.kind, (limits ->> 'rate_s')::double precision, clock) AS s;
         END IF;
         IF room > 0 AND NOT this.paused THEN
-            SELECT coalesce(jsonb_object_agg(t.key, greatest((limits ->> 'tenant')::bigint - t.value::bigint, 0)), '{}')
+            SELECT coalesce(jsonb_object_agg(t.key, greatest(tenant_jobs - t.value::bigint * size, 0)), '{}')
             INTO allowed
             FROM jsonb_each_text(this.by_tenant) AS t WHERE limits ? 'tenant';
             allowed := allowed || paused_tenants;
-            routed := :"schema".count_in_queues(this.kind, wanted, room, allowed, (limits ->> 'tenant')::bigint);
+            routed := ceil(:"schema".count_in_queues(this.kind, wanted, room * size, allowed, tenant_jobs)::numeric / size);
             total := total + routed;
             room := least(room - routed, CASE WHEN assessed.in_doubt THEN 1 - jobs END);
             IF counts_own AND room > 0 AND NOT :"schema".in_paused_queue(this.kind, NULL, paused_queues) THEN
-                jobs := jobs + :"schema".count_startable(
-                    this.kind, room, allowed, (limits ->> 'tenant')::bigint, coalesce(limits ?| '{tenant,fair}', false));
+                by_turns := coalesce(limits ?| '{tenant,fair}', false);
+                jobs := jobs + CASE WHEN size = 1 THEN :"schema".count_startable(this.kind, room, allowed, tenant_jobs, by_turns)
+                                    ELSE :"schema".count_startable_chunks(this.kind, room, allowed, tenant_jobs, by_turns, size)
+                               END;
             END IF;
             -- Those functions miss the jobs that pass their tenant's pause.
             IF hides_jobs THEN
@@ -522,7 +551,7 @@ BEGIN
         SELECT c.* INTO worker FROM :"schema".role_capacities AS c WHERE c.roles = wanted;
     END IF;
     SELECT jsonb_object_agg(t.kind, t.jobs) INTO leased
-    FROM (SELECT o.kind, count(*) AS jobs FROM :"schema".open_jobs AS o
+    FROM (SELECT o.kind, :count_calls(o) AS jobs FROM :"schema".open_jobs AS o
           WHERE o.state = 'leased' AND o.place = 'worker' GROUP BY o.kind) AS t;
 
     -- Each limit of a worker is a pool of slots for some kinds. The pool that needs the most workers decides.

@@ -93,7 +93,14 @@ async def read_summary(queries: MonitorQueries) -> Summary:
         seen_ago_s = (now - server.seen_at).total_seconds()
         servers.append(
             ServerSummary(
-                server.holder, server.role, server.kinds, server.running, server.draining, seen_ago_s, server.facts
+                server.holder,
+                server.role,
+                server.kinds,
+                server.running,
+                server.draining,
+                seen_ago_s,
+                server.facts,
+                server.chunk_sizes,
             )
         )
     page = await queries.queues()

@@ -109,6 +109,10 @@
 :payload_bytes =
     pg_column_size(CASE WHEN pg_column_compression(o.payload) IS NULL THEN o.payload ELSE o.payload #> '{}' END)
 
+-- The call that the running job makes, which the jobs of a chunk share.
+:call_of(job) =
+    coalesce({job}.chunk_id, {job}.id)
+
 -- An aggregate: the number of calls that these running jobs make, which is what limits count. A chunk is one call.
 :count_calls(job) =
     (count(*) - count({job}.chunk_id) + count(DISTINCT {job}.chunk_id))

@@ -1,6 +1,6 @@
 """What a worker tells the database about its program's kinds, so that `rota.demand` works while no worker runs."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from rota.queue.declarations.kind_settings import KindSettings
@@ -14,7 +14,7 @@ class DeclaredKind:
 
     Attributes:
         roles: The roles whose workers run the kind, besides `all`.
-        limits: Its limits across all workers, from `Limits.as_dict`.
+        limits: Its limits across all workers, from `stored_limits`.
         time_zone: The `TIME_ZONE` of its Django project.
         signature: Its parameters, from `Signature.as_json`.
         other_names: The other names of its task, with which it shares its limits.
@@ -37,12 +37,25 @@ def declared_kinds(
     """Returns the declarations of a program's kinds and of the webhook deliveries. `table` is the setting `roles`."""
     delivering = [role for role in {DEFAULT_QUEUE, WEBHOOK_QUEUE, *table} if delivers_webhooks([role], table=table)]
     declared = {WEBHOOK_KIND: DeclaredKind(sorted(delivering), {})}
+    limits = stored_limits(kinds)
     for kind in kinds:
         roles = roles_of_kind(kind.name, kind.queue, table=table)
         declared[kind.name] = DeclaredKind(
-            roles, kind.limits.as_dict(), time_zone, signatures.get(kind.name), kind.other_names
+            roles, limits.get(kind.name, {}), time_zone, signatures.get(kind.name), kind.other_names
         )
     return declared
+
+
+def stored_limits(kinds: Iterable[KindSettings]) -> dict[str, dict[str, int | float | bool]]:
+    """Returns the limits of the kinds that have any, for `servers.limits`. They include the size of a chunk."""
+    stored = {}
+    for kind in kinds:
+        values = kind.limits.as_dict()
+        if kind.chunking:
+            values |= {"chunk_size": kind.chunking.size, "chunk_wait_s": kind.chunking.wait_s}
+        if values:
+            stored[kind.name] = values
+    return stored
 
 
 def roles_of_kind(name: str, queue: str, *, table: Mapping[str, Sequence[str]]) -> list[str]:

@@ -41,6 +41,7 @@ class Server:
         kinds: The kinds that it runs, each with its concurrency limit.
         passes: All passes of its application, including those of other roles.
         limits: The fleet-wide limits of its kinds: `fleet`, `tenant`, `fair`, `rate_count` and `rate_s`.
+            A chunk task also has `chunk_size` and `chunk_wait_s`.
         settings: The settings that all workers should share, unless they are at their default.
         uncompared_settings: The settings and tables that Rota has chosen for this worker, or that do not apply to it.
     """
@@ -55,6 +56,11 @@ class Server:
     limits: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, kw_only=True)
     settings: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     uncompared_settings: tuple[str, ...] = field(default=(), kw_only=True)
+
+    @property
+    def chunk_sizes(self) -> dict[str, int]:
+        """The size of each of its chunk tasks."""
+        return {kind: limits["chunk_size"] for kind, limits in self.limits.items() if "chunk_size" in limits}
 
 
 @dataclass(frozen=True, slots=True)

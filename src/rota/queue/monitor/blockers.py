@@ -78,6 +78,9 @@ def blockers_of(facts: Facts) -> Iterator[Blocker]:
     else:
         yield from _worker_blockers(facts)
     yield from _fleet_blockers(facts)
+    if (chunk := facts.chunk) is not None:
+        words = f"It waits for more jobs to share its call: {chunk.jobs:,} of {chunk.size:,} are due."
+        yield Blocker("chunk", f"{words} The call starts in {duration(chunk.starts_in_s)} at the latest.")
 
 
 def _target_blockers(target: TargetFacts) -> Iterator[Blocker]:

@@ -165,6 +165,15 @@ class FleetFacts:
 
 
 @dataclass(frozen=True, slots=True)
+class UnfilledChunk:
+    """So many `jobs` of a chunk task wait for others, to fill a chunk of `size`."""
+
+    jobs: int
+    size: int
+    starts_in_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class AwaitedJob:
     """An open job that the explained job waits for, in the join `join` or, if that is None, through `after`."""
 
@@ -312,6 +321,7 @@ class Facts:
     unread: int = 0
     """How many messages an ended job has not received."""
     is_prefetched: bool = False
+    chunk: UnfilledChunk | None = None
     is_unknown: bool = False
     unknown_since: datetime | None = None
     """Since when a queued job waits for a worker that knows all its arguments."""

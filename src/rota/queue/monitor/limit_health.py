@@ -35,6 +35,7 @@ class Backlog:
         run_s: How long one runs, or 0 if that is unknown.
         rate: How many of them may start in a window.
         started: How many have started in the current window, or None if that is unknown.
+        chunk_size: How many of them share a call, which counts once against those limits.
     """
 
     due: int
@@ -48,6 +49,7 @@ class Backlog:
     run_s: float = 0.0
     rate: Rate | None = None
     started: int | None = 0
+    chunk_size: int = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,13 +86,14 @@ def examine_limits(backlogs: Sequence[Backlog]) -> list[Check]:
 
 
 def _holds(backlog: Backlog) -> Iterator[_Hold]:
+    calls = math.ceil(backlog.due / backlog.chunk_size)
     if rate := backlog.rate:
         # The current window may be about to end, so it does not count.
-        left_s = (math.ceil(backlog.due / rate.count) - 1) * rate.per_s
+        left_s = (math.ceil(calls / rate.count) - 1) * rate.per_s
         if _holds_for_long(backlog, used=backlog.started, allowed=rate.count, left_s=left_s):
             yield _Hold(f"rate of {rate.count:,} per {rate.per_s:,.10g} s", left_s)
     if concurrency := backlog.concurrency:
-        left_s = backlog.due // concurrency * backlog.run_s
+        left_s = calls // concurrency * backlog.run_s
         if _holds_for_long(backlog, used=backlog.running, allowed=concurrency, left_s=left_s):
             yield _Hold(f"{_concurrency_name(backlog)} of {concurrency:,} at once", left_s)
 

@@ -18,7 +18,10 @@ RATE_S: Final = 60.0
 
 @dataclass(frozen=True, slots=True)
 class ServerSummary:
-    """A live worker process. `kinds` maps its kinds to their limits, and `running` to their running jobs."""
+    """A live worker process. `kinds` maps its kinds to their limits, and `running` to their slots in use.
+
+    `chunk_sizes` has the most jobs in one slot, for its chunk tasks.
+    """
 
     holder: str
     role: str
@@ -27,11 +30,17 @@ class ServerSummary:
     draining: bool
     seen_ago_s: float
     facts: ServerFacts = NO_FACTS
+    chunk_sizes: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def capacity(self) -> int:
         """How many jobs it can run at once, over all kinds."""
         return self.facts.capacity(self.kinds)
+
+    @property
+    def room(self) -> dict[str, int]:
+        """How many jobs of each kind it can run at once, if it runs no other kind."""
+        return {kind: slots * self.chunk_sizes.get(kind, 1) for kind, slots in self.facts.reachable(self.kinds).items()}
 
     @property
     def concurrency_used(self) -> int:
@@ -144,7 +153,7 @@ def summarize(counts: Sequence[JobCount], ended: Sequence[EndedCount], servers: 
         kinds.update(server.kinds)
     open_counts = {(entry.kind, entry.state): entry for entry in counts}
     ended_counts = {(entry.kind, entry.state): entry.count for entry in ended}
-    reachable = [server.facts.reachable(server.kinds) for server in servers if not server.draining]
+    reachable = [server.room for server in servers if not server.draining]
     rows = []
     for kind in kinds:
         queued = open_counts.get((kind, State.QUEUED), JobCount(kind, State.QUEUED, 0))

@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: 1d68dfe194
+-- routines: 35746b9ac3
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,

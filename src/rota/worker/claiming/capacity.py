@@ -212,7 +212,7 @@ class Slots:
     def short_of_places(self) -> list[FullKind]:
         """Returns the kinds that lack only a place in the budget, with the lowest priority that occupies one.
 
-        Kinds with fleet-wide limits are left out, because their jobs might not start in a place that is yielded.
+        Chunk tasks and kinds with fleet-wide limits are left out: their jobs might not start in a yielded place.
         """
         priorities = [job.priority for job in self.held.jobs("task") if job.kind in self.sharing]
         if self.free_places() or not priorities:
@@ -220,6 +220,6 @@ class Slots:
         lowest, kinds = min(priorities), []
         for request in self.requests(sorted(self.sharing)):
             is_limited = request.limits.limits_concurrency or request.limits.rate is not None
-            if not is_limited and request.lowest is None:
+            if not (is_limited or request.chunking) and request.lowest is None:
                 kinds.append(FullKind(request.kind, min(request.free, len(priorities)), lowest))
         return kinds

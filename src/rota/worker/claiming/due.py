@@ -6,8 +6,13 @@ a new job removes that bound, and only the reply to a claim lowers it.
 
 from collections.abc import Collection, Hashable, Iterable, Mapping
 from math import inf
+from typing import Final
 
 from rota.queue.job import ClaimRequest
+
+REST_FACTOR: Final = 4
+"""If a claim finds only chunks that wait, new jobs cause no further claim for this many times its duration."""
+REST_S_MAX: Final = 0.25
 
 
 class DueJobs:
@@ -22,6 +27,7 @@ class DueJobs:
         self.highest: dict[str, float] = dict.fromkeys(kinds, inf)
         self.next_recheck_at = inf
         self._rechecks: dict[tuple[str, Hashable], float] = {}
+        self._rests_until: dict[str, float] = {}
         self._during_claim: set[str] | None = None
         """The hints that the claim in flight may not reflect."""
 
@@ -39,10 +45,21 @@ class DueJobs:
         """Marks a kind later, unless that is already planned for the same reason."""
         self.next_recheck_at = min(self.next_recheck_at, self._rechecks.setdefault((kind, reason), at))
 
-    def ripens_at(self, at: float, kind: str) -> None:
+    def ripens(self, kind: str, *, in_s: float, wasted_s: float, now: float) -> None:
         """Marks a chunk task when its first waiting chunk may start. This replaces the time of an earlier claim."""
         self._rechecks.pop((kind, "chunk"), None)
-        self.mark_at(at, kind, "chunk")
+        self.mark_at(now + in_s, kind, "chunk")
+        self._rests_until[kind] = now + min(REST_FACTOR * wasted_s, REST_S_MAX)
+
+    def put_off(self, kinds: Iterable[str], *, now: float) -> list[str]:
+        """Marks those of these kinds later whose claims rest, and returns the others."""
+        others = []
+        for kind in kinds:
+            if kind in self._rests_until and now < self._rests_until[kind]:
+                self.mark_at(self._rests_until[kind], kind, "rest")
+            else:
+                others.append(kind)
+        return others
 
     def recheck(self, now: float) -> None:
         """Marks the kinds whose time has come."""

@@ -99,10 +99,14 @@ class BecameDue(Struct, frozen=True):
 
 
 class ChunkRipens(Struct, frozen=True):
-    """A chunk task has jobs that the claim in flight has left, and that may be claimed in so many seconds."""
+    """A chunk task has jobs that the claim in flight has left, and that may be claimed in so many seconds.
+
+    `wasted_s` is how long that claim has taken, if it got no job.
+    """
 
     kind: str
     in_s: float
+    wasted_s: float = 0.0
 
 
 class Notified(Struct, frozen=True):

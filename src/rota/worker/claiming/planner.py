@@ -298,6 +298,7 @@ class Planner:
         by_kind = {kind: list(own) for kind, own in groupby(sorted(jobs, key=KIND_OF), KIND_OF)}
         self.slots.record_payloads(by_kind)
         self._keyed.update([job.kind for job in jobs if job._key_stage])
+        self._keyed.update([one.kind for job in jobs if job._chunk for one in job._chunk if one._key_stage])
         offers = self._wake_ups.offers
         offer_may_have_key = not jobs and bool(offers.open) and offers.missed(now)
         requests = claim.requests
@@ -346,13 +347,13 @@ class Planner:
 
     def _notified(self, kinds: Collection[str], part: Part, now: float) -> None:
         if due := [kind for kind in kinds if self._wake_ups.notified(kind, part, now=now)]:
-            self._mark_due(due)
+            self._mark_due(self._due.put_off(due, now=now))
             if part in ("anyone", "named", "full"):
                 self.policy.behind(now)
 
     def _chunk_ripens(self, event: events.ChunkRipens, now: float) -> None:
         if event.in_s > 0:
-            self._due.ripens_at(now + event.in_s, event.kind)
+            self._due.ripens(event.kind, in_s=event.in_s, wasted_s=event.wasted_s, now=now)
         else:
             self._mark_due([event.kind])
 
@@ -361,7 +362,7 @@ class Planner:
         kinds = offers.take_overdue(self.slots.is_full, now=now)
         # Jobs that wait for a chunk to fill stay due, so idle workers would pass them to each other in a loop.
         if kept := [kind for kind in kinds if self.slots.kinds[kind].chunking and not self.slots.is_full(kind)]:
-            self._mark_due(kept)
+            self._mark_due(self._due.put_off(kept, now=now))
             kinds = [kind for kind in kinds if kind not in kept]
         self.wake_at = min(self.wake_at, offers.next_relay_at())
         commands: list[Command] = [events.Relay(kinds)] if kinds else []

@@ -16,7 +16,7 @@ from rota.io.logs.log import get_logger
 from rota.io.postgres.database import Connection, Database
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.fleet.capacity_report import NO_FACTS, ServerFacts, change_key
-from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.declared_kinds import DeclaredKind, stored_limits
 from rota.queue.fleet.liveness import LIVE_S, SEEN_EVERY_S
 from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.orphans import OrphanWarnings, advice_for, queues_of
@@ -133,7 +133,7 @@ class Registration:
     def change(self, role: str, added: Collection[KindSettings], declared: Mapping[str, DeclaredKind]) -> None:
         """Changes the row's queues and adds kinds to it, with the next refresh."""
         kinds = {**self._server.kinds, **{kind.name: kind.limit for kind in added}}
-        limits = {**self._server.limits, **{kind.name: kind.limits.as_dict() for kind in added if kind.limits}}
+        limits = {**self._server.limits, **stored_limits(added)}
         self._server, self._declared = replace(self._server, role=role, kinds=kinds, limits=limits), declared
 
     async def _write_row(self, running: Mapping[str, int], facts: ServerFacts, draining: bool, clock: float) -> None:

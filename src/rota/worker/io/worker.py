@@ -49,7 +49,7 @@ from rota.queue.conditions import ALL_QUEUES, Served
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.declarations.queues import ALL_ROLES
 from rota.queue.fleet.capacity_report import FEWER_CONNECTIONS, ServerFacts, kinds_of
-from rota.queue.fleet.declared_kinds import DeclaredKind
+from rota.queue.fleet.declared_kinds import DeclaredKind, stored_limits
 from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.servers import Server
 from rota.queue.history.tries import TryEnd
@@ -259,7 +259,7 @@ class Worker:
             passes=self._options.passes,
             settings=self._options.settings,
             uncompared_settings=self._options.uncompared_settings,
-            limits={name: handler.kind.limits.as_dict() for name, handler in handlers.items() if handler.kind.limits},
+            limits=stored_limits(handler.kind for handler in handlers.values()),
         )
         self._registration = Registration(
             self._store, server, random=self._random, declared=options.declared, origins=options.origins

@@ -33,7 +33,7 @@ from rota.queue.job import (
 )
 from rota.queue.limits import NO_LIMITS, Rate
 from rota.queue.payloads.noted import NotedJson
-lazy from rota.queue.claims.claim_cursor import ClaimCursor, QueueHead
+lazy from rota.queue.claims.claim_cursor import ClaimCursor, QueueCursor, QueueHead
 lazy from rota.queue.fleet.capacity_report import UNCLAIMED_MAX
 lazy from rota.queue.prospects import Prospects
 
@@ -87,17 +87,28 @@ class Claims(StorePart):
         return claimed_jobs(await self._sql.fetch("claim_turns.sql", **parameters, **_limit_columns(asks, marks)))
 
     async def claim_chunks(
-        self, request: ClaimRequest, *, holder: Holder, marks: Sequence[ClaimCursor] = (), now: datetime | None = None
+        self,
+        request: ClaimRequest,
+        *,
+        holder: Holder,
+        marks: Sequence[ClaimCursor] = (),
+        queue: QueueCursor | None = None,
+        now: datetime | None = None,
     ) -> ChunkClaim:
         """Like `claim_turns`, for one chunk task. Each slot gets a chunk.
 
         A chunk has the next job and the following ones of the same tenant and `chunk_max`. If it is not full, it waits
         until its oldest job has been due for `wait_s`, unless it has a `chunk_max` or a job with a near deadline.
+        With `queue`, it takes only the jobs of that one of the worker's queues.
         """
         assert request.chunking is not None, f"{request.kind} is not a chunk task"
         limits = request.limits
         cursors = dict(cursor_columns(() if limits.by_turns else marks))
         del cursors["cursors"]
+        queues, guests = self.served.queues, self.served.guests
+        if queue is not None:
+            queues = (queue.queue,)
+            guests = guests if queue.is_default else (request.kind,)
         *rows, summary = await self._sql.fetch(
             "claim_chunks.sql",
             kind=request.kind,
@@ -115,8 +126,8 @@ class Claims(StorePart):
             rate_window_s=limits.rate and limits.rate.per_s,
             holder=holder,
             now=now,
-            queues=self.served.queues,
-            guests=self.served.guests,
+            queues=queues,
+            guests=guests,
             **cursors,
         )
         return ChunkClaim(claimed_chunks(rows), summary["ripens_in_s"], summary["is_cut_short"])

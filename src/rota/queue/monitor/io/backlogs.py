@@ -31,7 +31,8 @@ async def read_backlogs(
             limited.append((count, limits))
     backlogs = []
     for count, limits in limited[:EXAMINED_MAX]:
-        backlogs += await _of_task(database, count, limits)
+        size = max(one.chunk_sizes.get(count.kind, 1) for one in servers)
+        backlogs += [replace(one, chunk_size=size) for one in await _of_task(database, count, limits)]
     if any(count.waiting_for_key for count in counts):
         backlogs += await _of_keys(database)
     return backlogs

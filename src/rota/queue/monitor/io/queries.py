@@ -41,6 +41,7 @@ lazy from rota.queue.monitor.facts import (
     PauseFacts,
     RivalKind,
     RunningJob,
+    UnfilledChunk,
     WorkerFacts,
 )
 lazy from rota.queue.monitor.io.conditions import end_facts, job_ahead, key_uses, open_transactions, unknown_since
@@ -166,6 +167,7 @@ class MonitorQueries:
             is_unknown=row["is_unknown"],
             pauses=[PauseFacts(**values) for values in json.loads(row["pauses"])],
             fleet=fleet,
+            chunk=await self._unfilled_chunk(job, row, now),
             holder_seen_s=row["holder_seen_s"],
             is_prefetched=bool(await self.prefetched([job])),
             ahead=row["ahead"],
@@ -181,6 +183,15 @@ class MonitorQueries:
             unknown_since=await unknown_since(self.database, job),
             transactions=await open_transactions(self.database, job),
         )
+
+    async def _unfilled_chunk(self, job: JobRow, row: Any, now: datetime | None) -> UnfilledChunk | None:
+        """Returns the chunk in which a job waits for more jobs, if it does. `row` is from why.sql."""
+        limits = json.loads(row["limits"])
+        if "chunk_size" not in limits:
+            return None
+        size = limits["chunk_size"]
+        rows = await self._fetch("why_chunk.sql", job_id=job.id, size=size, wait_s=limits["chunk_wait_s"], now=now)
+        return UnfilledChunk(rows[0]["jobs"], size, rows[0]["starts_in_s"]) if rows else None
 
     async def _fleet_facts(self, job: JobRow, row: Any, now: datetime | None) -> FleetFacts:
         """Takes the limits of the job's kind from a row of why.sql, and reads how much of its rate limit is used."""

@@ -7,12 +7,14 @@ from msgspec import structs
 
 from rota.io.clock import lease_clock
 from rota.model.ids import Holder
-from rota.queue.arguments.validation import PRIORITY_MIN
-from rota.queue.claims.claim_cursor import ClaimCursors
+from rota.queue.arguments.validation import PRIORITY_MAX, PRIORITY_MIN
+from rota.queue.claims.claim_cursor import ClaimCursor, ClaimCursors
 from rota.queue.io.store import Store
-from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
+from rota.queue.job import ChunkClaim, ClaimedJob, ClaimRequest, SharedClaim
 from rota.queue.limits import Limits, last_turn
 from rota.worker.claiming.capacity import at_least
+from rota.worker.claiming.events import ChunkRipens
+from rota.worker.claiming.queue_turns import QueueTurns
 
 
 class ChunkClaimer:
@@ -21,13 +23,23 @@ class ChunkClaimer:
     Args:
         store: The queue.
         holder: The worker's holder name.
-        on_due: Receives a kind, and the seconds until it has a further chunk to claim.
+        queue_turns: The turns of the worker's queues.
+        on_due: Receives when a kind has a further chunk to claim.
         waits: Whether a chunk that is not full waits for more jobs.
     """
 
-    def __init__(self, store: Store, *, holder: Holder, on_due: Callable[[str, float], None], waits: bool) -> None:
+    def __init__(
+        self,
+        store: Store,
+        *,
+        holder: Holder,
+        queue_turns: QueueTurns,
+        on_due: Callable[[ChunkRipens], None],
+        waits: bool,
+    ) -> None:
         self._store = store
         self._holder = holder
+        self._queue_turns = queue_turns
         self._on_due = on_due
         self._waits = waits
         self._cursors = ClaimCursors()
@@ -36,28 +48,57 @@ class ChunkClaimer:
     async def take(self, request: ClaimRequest) -> list[ClaimedJob]:
         """Claims chunks of one kind, and returns the first job of each."""
         assert request.chunking is not None, f"{request.kind} is not a chunk task"
-        kind = request.kind
         if not self._waits:
             request = structs.replace(request, chunking=replace(request.chunking, wait_s=0.0))
-        sent_at = lease_clock()
-        marks = self._cursors.of([kind], now=sent_at)
-        reply = await self._store.claim_chunks(
-            request.behind(self._last_tenant.get(kind)), holder=self._holder, marks=marks
-        )
+        began = lease_clock()
         if request.limits.by_turns:
-            self._last_tenant[kind] = last_turn([job.tenant for job in reply.jobs], after=self._last_tenant.get(kind))
-        elif reply.ripens_in_s is None:
+            reply = await self._by_tenant(request)
+        else:
+            turns = self._queue_turns.cursors([request], places=None, in_order=False, now=began)
+            reply = await (self._by_queue(request, turns[request.kind]) if turns else self._in_order(request))
+            # A claim that was cut short has not shown that the queues are empty.
+            share = len(reply.jobs) if reply.is_cut_short else request.free
+            shared = SharedClaim(reply.jobs, {request.kind: share}, priorities={request.kind: PRIORITY_MAX})
+            self._queue_turns.claimed([request], turns, shared)
+        if reply.is_cut_short:
+            self._on_due(ChunkRipens(request.kind, 0.0))
+        elif reply.ripens_in_s is not None:
+            wasted_s = 0.0 if reply.jobs else lease_clock() - began
+            self._on_due(ChunkRipens(request.kind, reply.ripens_in_s, wasted_s))
+        return reply.jobs
+
+    async def _in_order(self, request: ClaimRequest) -> ChunkClaim:
+        sent_at = lease_clock()
+        marks = self._cursors.of([request.kind], now=sent_at)
+        reply = await self._store.claim_chunks(request, holder=self._holder, marks=marks)
+        if reply.ripens_in_s is None:
             # The claim may have stopped at any chunk, so it counts as full.
             as_full = structs.replace(request, free=0)
             self._cursors.claimed([as_full], reply.jobs, marks=marks, sent_at=sent_at, took_s=lease_clock() - sent_at)
         else:
             # A cursor would leave the waiting jobs behind.
-            self._cursors.forget([kind])
-        if reply.is_cut_short:
-            self._on_due(kind, 0.0)
-        elif reply.ripens_in_s is not None:
-            self._on_due(kind, reply.ripens_in_s)
-        return reply.jobs
+            self._cursors.forget([request.kind])
+        return reply
+
+    async def _by_tenant(self, request: ClaimRequest) -> ChunkClaim:
+        after = self._last_tenant.get(request.kind)
+        reply = await self._store.claim_chunks(request.behind(after), holder=self._holder)
+        self._last_tenant[request.kind] = last_turn([job.tenant for job in reply.jobs], after=after)
+        return reply
+
+    async def _by_queue(self, request: ClaimRequest, cursor: ClaimCursor) -> ChunkClaim:
+        """Takes the jobs above the cursor's priority, then those of one queue after another, and then any."""
+        self._cursors.forget([request.kind])
+        stages = [(cursor.priority + 1, None)] if cursor.priority < PRIORITY_MAX else []
+        jobs: list[ClaimedJob] = []
+        for lowest, turn in [*stages, *((cursor.priority, turn) for turn in cursor.turns), (PRIORITY_MIN, None)]:
+            rest = at_least(structs.replace(request, free=request.free - len(jobs)), lowest)
+            marks = [] if turn is None else [ClaimCursor(request.kind, lowest, turn.run_after, turn.job_id, turn.age_s)]
+            reply = await self._store.claim_chunks(rest, holder=self._holder, marks=marks, queue=turn)
+            jobs += reply.jobs
+            if reply.is_cut_short or len(jobs) == request.free:
+                break
+        return structs.replace(reply, jobs=jobs)
 
     async def fill_shares(self, requests: Sequence[ClaimRequest], reply: SharedClaim) -> None:
         """Claims chunks for the places that these requests have won in the form of `for_places`, and adds them."""

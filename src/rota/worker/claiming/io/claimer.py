@@ -27,7 +27,7 @@ from rota.queue.job import ClaimedJob, ClaimRequest, Finish, FullKind, Poll, Sha
 from rota.queue.limits import last_turn
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import may_be_cut_short
-from rota.worker.claiming.events import Claim
+from rota.worker.claiming.events import ChunkRipens, Claim
 from rota.worker.claiming.queue_turns import LOOKUP_QUEUES, QueueTurns, in_claim_order
 from rota.worker.io.built_in import BuiltIn
 lazy from rota.worker.claiming.io.chunk_claimer import ChunkClaimer, for_places
@@ -57,7 +57,7 @@ class Claimer:
 
     Attributes:
         on_due: Receives the kinds that may have more jobs than the claim in flight will show.
-        on_chunk_due: Receives a chunk task, and the seconds until it has a further chunk to claim.
+        on_chunk_due: Receives when a chunk task has a further chunk to claim.
         is_burst: Whether chunks start without waiting for more jobs. Set it before the first claim.
     """
 
@@ -78,7 +78,7 @@ class Claimer:
         self._in_flight: tuple[Claim, float] | None = None
         self._sweeps_at: float | None = None
         self.on_due: Callable[[list[str]], None] = lambda _: None
-        self.on_chunk_due: Callable[[str, float], None] = lambda _kind, _in_s: None
+        self.on_chunk_due: Callable[[ChunkRipens], None] = lambda _: None
         self.is_burst = False
         self._numbers = count(secrets.randbits(62))
         """The numbers of refills. A requeued job keeps its number, so no two workers may use the same."""
@@ -124,12 +124,11 @@ class Claimer:
                 await self._count_leases()
             if claim.chosen:
                 return await self.store._claim_chosen(claim.requests[0], claim.chosen, holder=self.holder)
-            if claim.places is None and claim.requests[0].chunking:
-                return await self._chunk_claimer().take(claim.requests[0])
             if self._queue_turns.needs_lookup(claim.requests, now=now):
                 await self._look_up_queues(of_all=claim.in_order)
             if claim.places is None:
-                return await self.take(claim.requests)
+                first = claim.requests[0]
+                return await (self._chunk_claimer().take(first) if first.chunking else self.take(claim.requests))
             if claim.refill and not self._queue_turns.is_mixed(claim.requests):
                 return await self._refill(claim, claim.refill, successes)
             return await self._share(claim, claim.places, successes)
@@ -139,7 +138,11 @@ class Claimer:
     def _chunk_claimer(self) -> ChunkClaimer:
         if self._chunks is None:
             self._chunks = ChunkClaimer(
-                self.store, holder=self.holder, on_due=self.on_chunk_due, waits=not self.is_burst
+                self.store,
+                holder=self.holder,
+                queue_turns=self._queue_turns,
+                on_due=self.on_chunk_due,
+                waits=not self.is_burst,
             )
         return self._chunks
 
@@ -213,9 +216,12 @@ class Claimer:
         marks = self._shared_cursors(claim, now=sent_at)
         is_full_scan = claim.is_survey and not marks
         requests, marks = self._prepare(claim.requests, marks, places=places, in_order=claim.in_order, now=sent_at)
-        chunk_requests = [one for one in requests if one.chunking]
+        contenders = requests
+        if chunk_requests := [one for one in requests if one.chunking]:
+            contenders = [for_places(one) if one.chunking else one for one in requests]
+            requests = [one for one in requests if not one.chunking]
         reply = await self.store.claim_shared(
-            [for_places(one) if one.chunking else one for one in requests] if chunk_requests else requests,
+            contenders,
             places=places,
             holder=self.holder,
             marks=marks,

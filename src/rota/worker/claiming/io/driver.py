@@ -67,7 +67,7 @@ class ClaimLoop:
         executor.idle_runs.slots, executor.idle_runs.to_planner = planner.slots, self.handle
         executor.runner_waits.planner, executor.runner_waits.to_planner = planner, self.handle
         claimer.on_due = self.notify_due
-        claimer.on_chunk_due = lambda kind, in_s: self.handle(events.ChunkRipens(kind, in_s))
+        claimer.on_chunk_due = self.handle
         self._woken = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf

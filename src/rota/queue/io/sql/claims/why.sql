@@ -26,7 +26,8 @@ WITH clock AS MATERIALIZED (
     FROM :"schema".servers AS s CROSS JOIN clock
     WHERE s.seen_at >= clock.now - make_interval(secs => $live_s)
 ), leased AS MATERIALIZED (
-    SELECT o.id, o.leased_by, o.tenant, o.started_at, o.heartbeat_at, o.lease_until
+    -- Limits count calls, so one job stands for each chunk, here and in `held`.
+    SELECT DISTINCT ON (:call_of(o)) o.id, o.leased_by, o.tenant, o.started_at, o.heartbeat_at, o.lease_until
     FROM :"schema".open_jobs AS o CROSS JOIN clock
     WHERE o.state = 'leased' AND o.lease_until > clock.now AND o.kind = (SELECT job.kind FROM job)
 ), bound AS MATERIALIZED (
@@ -54,7 +55,7 @@ WITH clock AS MATERIALIZED (
       AND NOT :"schema".in_paused_queue(other.kind, due.queue, :paused_queues(coalesce($now::timestamptz, now())))
     GROUP BY other.kind
 ), held AS MATERIALIZED (
-    SELECT o.id, o.kind, o.leased_by, o.started_at, o.heartbeat_at
+    SELECT DISTINCT ON (:call_of(o)) o.id, o.kind, o.leased_by, o.started_at, o.heartbeat_at
     FROM :"schema".open_jobs AS o CROSS JOIN clock
     WHERE o.state = 'leased' AND o.lease_until > clock.now AND o.leased_by IN (SELECT bound.holder FROM bound)
 ), overridden AS MATERIALIZED (

@@ -12,7 +12,7 @@ WITH given AS MATERIALIZED (
     SELECT given.id, locked.kind, locked.call, locked.jobs,
            :"schema".slice_at(locked.started_at, nullif($3::float8, 0)) AS slice_at
     FROM given CROSS JOIN LATERAL (
-        SELECT o.kind, o.started_at, coalesce(o.chunk_id, o.id) AS call, coalesce(o.chunk_size, 1) AS jobs
+        SELECT o.kind, o.started_at, :call_of(o) AS call, coalesce(o.chunk_size, 1) AS jobs
         FROM :"schema".open_jobs AS o
         WHERE o.id = given.id AND o.lease_epoch = given.epoch AND :unindexed(o.state) = 'leased'
           AND o.leased_by = coalesce($4::text, o.leased_by)

@@ -6,7 +6,8 @@
 -- Locks: none.
 -- Index: open_jobs_lease, open_jobs_next, open_jobs_turn, starts_pkey, and that of the ended jobs by kind.
 WITH leased AS MATERIALIZED (
-    SELECT o.tenant, date_part('epoch', now() - :clamped(o.started_at)) AS runs_s FROM :"schema".open_jobs AS o
+    SELECT DISTINCT ON (:call_of(o)) o.tenant, date_part('epoch', now() - :clamped(o.started_at)) AS runs_s
+    FROM :"schema".open_jobs AS o
     WHERE o.state = 'leased' AND o.kind = $1::text AND o.lease_until > now()
 ), recent AS MATERIALIZED (
     SELECT own.run_s FROM unnest('{true,false}'::boolean[]) AS asked(no_tenant) CROSS JOIN LATERAL (
