@@ -9,6 +9,7 @@ from rota.io.postgres.database import Database, Target
 from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest, JobFilter, NewJob, State
+from rota.queue.limits import Chunking
 from rota.worker.io.leases import watchdog_release
 
 GONE, OTHER = Holder("gone:1:00000001"), Holder("other:2:00000002")
@@ -28,6 +29,20 @@ async def test_only_the_killed_workers_innocent_jobs_are_given_back(any_migrated
     rows = {row.id: row for row in await store.page(JobFilter(), limit=10)}
     assert [(rows[job].state, rows[job].tries) for job in innocent] == [(State.QUEUED, 0)] * 2
     assert [(rows[job].state, rows[job].tries) for job in (suspect, kept)] == [(State.LEASED, 1)] * 2
+    await database.stop()
+
+
+async def test_the_whole_chunk_of_a_suspect_is_left_to_the_sweep(migrated_dsn: str) -> None:
+    target = Target(migrated_dsn)
+    database = Database(target, size=1)
+    store = Store(database)
+    await store.enqueue_many([NewJob("work", "null") for _ in range(4)])
+    request = ClaimRequest("work", 2, 60.0, 5, chunking=Chunking(2, 0.0))
+    suspect, _ = (await store.claim_chunks(request, holder=GONE)).jobs
+    assert await watchdog_release.give_back(target, GONE, left=[suspect.id]) == 2
+    await store.sweep()
+    leased = {row.id for row in await store.page(JobFilter(), limit=10) if row.state is State.LEASED}
+    assert leased == {job.id for job in suspect._chunk}
     await database.stop()
 
 

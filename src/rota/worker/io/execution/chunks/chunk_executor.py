@@ -8,6 +8,7 @@ import asyncio
 import sys
 from collections import deque
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from contextvars import copy_context
 from math import inf
 from typing import Any, cast
@@ -156,14 +157,17 @@ class ChunkExecutor(Executor):
 
     async def _run_chunk(self, chunk: Chunk) -> None:
         track_tasks()
+        task = asyncio.current_task()
+        assert task is not None, "this is a task"
         try:
             self._begin(chunk)
-            while chunk.splitter:
+            while chunk.splitter and not task.cancelling():
                 if chunk.has_called and not await self._may_call_again(chunk):
                     self._complete(chunk, _with_items(chunk, chunk.splitter.release()))
                 elif chunk.splitter:
                     # Each call has its own task, which whatever a handler leaves behind may still cancel.
-                    await asyncio.create_task(self._call(chunk))
+                    with suppress(asyncio.CancelledError):
+                        await asyncio.create_task(self._call(chunk))
         except Exception:
             log.exception("a chunk could not be run", kind=chunk.head.kind)
         finally:
@@ -328,6 +332,8 @@ class ChunkExecutor(Executor):
             report = died_report(error)
             if len(call.items) == 1:
                 self._log_failure(call.items[0], error, text=report.error)
+        except Exception as error:
+            return self._after_error(chunk, call, error)
         finally:
             self._leases.watchdog_state.remove(entry)
         call.stop_seen = report.stop_seen
