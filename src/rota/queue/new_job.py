@@ -97,6 +97,10 @@ class JobOptions(RepeatableOptions, total=False):
     then ends as expired."""
 
 
+type _Declared = DeclaredOptions | None
+"""An alias, because a struct evaluates its annotations, which would import the module."""
+
+
 class KindRules(Struct, frozen=True):
     """What a kind's declaration requires of its jobs. Another program's kind has only a name."""
 
@@ -106,7 +110,7 @@ class KindRules(Struct, frozen=True):
     max_tries: int | None = None
     at_most_once: bool = False
     why_no_timeout: str | None = None
-    declared: DeclaredOptions | None = None
+    declared: _Declared = None
 
 
 class ExpiredJob(NewJob, frozen=True, gc=False):

@@ -70,6 +70,16 @@ def test_a_task_takes_its_arguments_by_name(rota, psql):
     assert psql(rota.dsn, "SELECT payload, timeout_s::int FROM rota.open_jobs") == '{"n": 7}|60'
 
 
+def test_the_options_of_a_task_apply_unless_a_flag_overrides_them(rota, psql):
+    task = "@app.task(priority=15, options=lambda org: {'tenant': org})\ndef sync(org: str): ..."
+    (rota.folder / "crm.py").write_text(f"import rota\napp = rota.App()\n{task}")
+    args = ("jobs", "add", "--app", "crm", "sync")
+    schedule = ("schedules", "set", "--app", "crm", "s", "sync", '{"org": "c"}', "--every", "1h")
+    rota.each((*args, '{"org": "a"}'), (*args, '{"org": "b"}', "--priority", "0"), schedule)
+    stored = "SELECT tenant, priority FROM rota.open_jobs UNION SELECT tenant, priority FROM rota.schedules ORDER BY 1"
+    assert psql(rota.dsn, stored).split() == ["a|15", "b|0", "c|15"]
+
+
 def test_json_lines_are_added_together_or_not_at_all(rota, psql):
     lines = "".join(f'{{"n": {n}}}\r\n' for n in range(5001))
     file = rota.folder / "jobs.jsonl"

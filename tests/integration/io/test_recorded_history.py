@@ -118,7 +118,8 @@ def test_a_revision_between_two_old_ones_can_use_the_installed_release(conn, dsn
     command.upgrade(project.config, "head")
     assert conn.execute("SELECT kind FROM rota.schedules").fetchall() == [("report",)]
     inserts = {line for line in privileges_after(conn) if "INSERT" in line}
-    assert inserts == {f"past_writer INSERT {name}" for name in ("tries", "pending_successes", "priority_requests")}
+    tables = ("tries", "pending_successes", "priority_requests", "replace_requests")
+    assert inserts == {f"past_writer INSERT {name}" for name in tables}
 
 
 @pytest.mark.ci

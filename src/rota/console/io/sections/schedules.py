@@ -24,7 +24,7 @@ from rota.console.problems import Problem
 from rota.console.stale_forms import Seen, changed, check_seen, fingerprint
 from rota.console.views import LIVE_S, Page, Redirect
 from rota.errors import EnqueueError, PayloadError
-from rota.model.stored_options import with_fields
+from rota.model.stored_options import LEFT_OUT, with_fields
 from rota.queue.admin.hidden_fields import JobMask
 from rota.queue.arguments.option_fields import SCHEDULE_FIELDS, given_fields
 from rota.queue.arguments.validation import PRIORITY_MAX
@@ -145,7 +145,10 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
         given |= {name: keys[name] for name in keys if given.get(name) == shown[name]}
     check_rights(call, given, stored=before)
     kept = {name: value for name, value in before.items() if not may_set(call, name)}
-    job = job_with(call, params.kind, payload, kept | given | ({"tenant": tenant or None} if tenant or stored else {}))
+    if tenant or stored:
+        given["tenant"] = tenant or None
+    # A schedule that exists was stored without those options of its task that it cannot keep.
+    job = job_with(call, params.kind, payload, kept | given, removed=LEFT_OUT["schedule"] if old else ())
     if job.tenant and not tenant:
         message = f"The task gives this payload the tenant {job.tenant}, which identifies the schedule. Name it."
         raise Problem(400, message, field="tenant")

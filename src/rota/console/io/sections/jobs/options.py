@@ -1,6 +1,6 @@
 """The options of a job or a schedule that a user enters: their inputs, who may set them, and their errors."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from datetime import datetime
 from typing import Any, Final, Literal, NamedTuple, get_args, get_origin
 
@@ -60,12 +60,15 @@ def check_rights(call: Call, fields: Mapping[str, Any], *, stored: Mapping[str, 
             raise Problem(403, message, field=name)
 
 
-def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any]) -> NewJob:
-    """Builds the job for a payload that has been checked. Raises a `Problem` that names the invalid option."""
+def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any], *, removed: Container[str] = ()) -> NewJob:
+    """Builds the job for a payload that has been checked. Raises a `Problem` that names the invalid option.
+
+    The job has the options that its task declares, except those in `removed`.
+    """
     rules = call.app._registry.rules_of(kind)
     value = readable(str(payload))
     text = noted(payload, notes_of(payload) or Survey(in_jsonb=True).note(value, ANY))
-    declared = _declared_options(call, rules, text)
+    declared = {name: one for name, one in _declared_options(call, rules, text).items() if name not in removed}
 
     def build(without: str | None = None) -> NewJob | str:
         try:
