@@ -25,6 +25,7 @@ from packaging.utils import canonicalize_name
 
 import rota
 from rota.runners.media.io.tools import find_tools
+from tests.integration import loaded
 from tests.integration.programs import Done, nothing_runs, run
 
 pytestmark = pytest.mark.ci
@@ -256,3 +257,19 @@ def test_the_demo_runs_from_the_installed_wheel(installed: Installation) -> None
     nothing_runs(installed.folder)
     suggestion = done.out.partition("Next steps:\n")[2].splitlines()[0]
     assert suggestion.split()[0].endswith("/bin/rota") and " jobs list --dsn embedded:" in suggestion
+
+
+def test_the_search_services_own_tests_pass_with_the_installed_wheel(
+    installed: Installation, migrated_dsn: str, tmp_path: Path
+) -> None:
+    """The development environment supplies FastAPI and pytest, and the wheel's packages come before it."""
+    source = ROOT / "examples/search_service"
+    project = shutil.copytree(source, tmp_path / "service", ignore=shutil.ignore_patterns(".*"))
+    (packages,) = installed.folder.glob("venv/lib/*/site-packages")
+    environ = {"PYTHONPATH": str(packages), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
+    program = "import sys, pytest, rota; print(rota.__file__); sys.exit(pytest.main(['-q']))"
+    done = run(
+        [sys.executable, "-c", program], folder=project, environ={**environ, **loaded.FRESH, "ROTA_DSN": migrated_dsn}
+    )
+    assert done.status == 0, done.out + done.err
+    assert done.out.startswith(str(packages)) and "8 passed" in done.out

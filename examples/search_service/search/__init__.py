@@ -1,0 +1,1 @@
+"""A service that searches documents by meaning."""
