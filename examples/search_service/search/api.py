@@ -92,5 +92,7 @@ async def search(org: str, q: Annotated[str, Query(max_length=1000)], request: R
     # A large collection needs an index, such as pgvector's.
     async with request.state.sessions() as db:
         passages = await db.scalars(select(Passage).filter_by(org=org))
-        hits = [Hit(document=each.document, text=each.text, score=math.sumprod(query, each.vector)) for each in passages]
+        hits = [
+            Hit(document=each.document, text=each.text, score=math.sumprod(query, each.vector)) for each in passages
+        ]
     return heapq.nlargest(HITS_MAX, hits, key=lambda hit: hit.score)
