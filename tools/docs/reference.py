@@ -30,7 +30,7 @@ NOTICE: Final = "<!-- Generated from the code by `./dev docs`. Do not edit. -->\
 
 API_SECTIONS: Final = {
     "The application": "App",
-    "Tasks": "Task Blueprint",
+    "Tasks": "Task Blueprint Depends resource",
     "Inside a task": "Context current CurrentStep Suspended",
     "Outcomes that a task can return or raise": "Retry Fail Snooze Again Yield GiveBack Cancelled",
     "Retry policies and rate limits": "Exponential Fixed Rate",

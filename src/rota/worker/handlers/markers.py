@@ -46,7 +46,7 @@ def Depends(provider: Callable[..., Any], /) -> Any:
     """Declares a parameter that a provider supplies, and that is no part of the payload.
 
     Write `db: Session = rota.Depends(session)`, or `db: Annotated[Session, rota.Depends(session)]`. The parameters
-    after it are enqueued by name. See docs/guide/tasks.md#dependencies-and-resources.
+    after it are enqueued by name. See docs/guide/hooks.md#dependencies-and-resources.
 
     Args:
         provider: A function or a generator function, plain or async, which may have such parameters itself. It is

@@ -23,7 +23,7 @@ def resource[**P, T](provider: Callable[P, T], /) -> Callable[P, T]:
     """Makes a provider run once in each process, when a job first needs it, instead of once for each run.
 
     Use it as a decorator. All jobs of the process share the value. The code after a generator's `yield` runs when the
-    process ends. See docs/guide/tasks.md#dependencies-and-resources.
+    process ends. See docs/guide/hooks.md#dependencies-and-resources.
 
     Args:
         provider: A function or a generator function, plain or async. It may depend on other resources.

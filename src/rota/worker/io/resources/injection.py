@@ -13,7 +13,10 @@ from rota.worker.handlers.commit_rule import error_for_providers
 from rota.worker.handlers.handler import AROUND
 from rota.worker.handlers.providers import Provider, check_plain, needs_of_task, resources_among, with_overrides
 from rota.worker.io.execution.current import current
-from rota.worker.io.execution.host import Host
+from rota.worker.io.execution.ctx.chunk_context import ChunkContext
+from rota.worker.io.execution.ctx.context import Context
+from rota.worker.chunks.entries import entries_of
+from rota.queue.outcomes import HandlerOutcome
 from rota.worker.io.hooks.calls import set_changed
 from rota.worker.io.hooks.state import ResourceScope
 from rota.worker.io.resources.loads import Load, load_of
@@ -33,7 +36,7 @@ def with_dependencies(
         if is_direct:
             passed = {*positional[: len(args)], *kwargs}
             missing = {parameter: provider for parameter, provider in needs.items() if parameter not in passed}
-        run = _Run(current()._host, name, blocking=not is_async, is_direct=is_direct)
+        run = _Run(current(), name, blocking=not is_async, is_direct=is_direct)
         return await run.call(partial(function, *args, **kwargs), missing)
 
     def call_plain(*args: Any, **kwargs: Any) -> Any:
@@ -45,8 +48,9 @@ def with_dependencies(
 class _Run:
     """The providers of one call of a task's function. With `blocking`, nothing here suspends."""
 
-    def __init__(self, host: Host, name: str, *, blocking: bool, is_direct: bool) -> None:
-        self._host = host
+    def __init__(self, context: Context, name: str, *, blocking: bool, is_direct: bool) -> None:
+        self._host = context._host
+        self._items = len(context.payload) if isinstance(context, ChunkContext) and not is_direct else None
         self._name = name
         self._blocking = blocking
         self._is_direct = is_direct
@@ -67,6 +71,8 @@ class _Run:
                 returned = function(**await self._arguments(needs))
                 if not self._blocking:
                     returned = await returned
+                if self._items is not None:
+                    self._check_entries(returned, self._items)
             except GeneratorExit:
                 raise
             except BaseException as raised:
@@ -77,6 +83,14 @@ class _Run:
         if error is not None:
             raise error
         return returned
+
+    def _check_entries(self, returned: Any, items: int) -> None:
+        """Keeps a chunk task from committing if its items will be passed again."""
+        if not isinstance(returned, HandlerOutcome):
+            entries_of(returned, items)
+        if items > 1 and not self._blocking:
+            # The task may have caught a cancellation that was meant for one job. This sets `stop_seen`.
+            self._host.should_stop()
 
     def _scope(self, *, needs_loop: bool) -> ResourceScope:
         scope = self._host.hooks.resources
