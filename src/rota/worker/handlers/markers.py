@@ -1,5 +1,6 @@
 """Defaults that only describe a parameter, such as `rota.Depends(…)` or `Field(default=3)`. No task gets them."""
 
+import inspect
 import typing
 from annotationlib import Format, call_evaluate_function
 from collections.abc import Callable
@@ -109,7 +110,8 @@ def _metadata_of(parameter: Parameter, function: Callable[..., Any]) -> tuple[An
     annotation = parameter.annotation
     if isinstance(annotation, str | ForwardRef):
         with suppress(Exception):  # It may name a class that is defined further down.
-            annotation = annotations.resolve(annotation, function=function)
+            owner = inspect.getattr_static(function, "__init__") if isinstance(function, type) else function
+            annotation = annotations.resolve(annotation, function=owner)
     return _metadata_in(annotation)
 
 

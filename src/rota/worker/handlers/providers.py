@@ -91,7 +91,7 @@ def override(provider: Callable[..., Any], replacement: Any) -> Overrides:
     # `isinstance` would believe a mock that has a function as its spec.
     is_provider = issubclass(type(replacement), FunctionType | MethodType | functools.partial | type)
     function = replacement if is_provider else lambda: replacement
-    is_resource = isinstance(provider, _Resource) or isinstance(function, _Resource)
+    is_resource = _is_resource(provider) or _is_resource(function)
     return {_key_of(provider): _describe(function, is_resource=is_resource, depth=0)}
 
 
@@ -127,7 +127,7 @@ def _needs_of(function: Callable[..., Any], *, owner: str, depth: int) -> dict[s
                 "rota.Depends(function), without calling the function, and define that function further up."
             )
         _check_takes_keyword(function, name, owner=owner)
-        is_resource = isinstance(dependency.provider, _Resource)
+        is_resource = _is_resource(dependency.provider)
         needs[name] = _describe(dependency.provider, is_resource=is_resource, depth=depth + 1)
     return needs
 
@@ -176,6 +176,10 @@ def _check_needs_no_value(parameter: inspect.Parameter, function: Callable[..., 
             f"Nothing provides parameter {parameter.name!r} of {owner}. Give it a default or rota.Depends(…). "
             "For the job's context, call rota.current()."
         )
+
+
+def _is_resource(function: Callable[..., Any]) -> bool:
+    return any(isinstance(layer, _Resource) for layer in _layers(function))
 
 
 def _layers(function: Any) -> Iterator[Any]:

@@ -337,9 +337,7 @@ class Arguments(PayloadType, CustomPayload):
         }
 
     def _find(self, name: str) -> Argument | None:
-        if name in self._injected:
-            return None
-        return self._arguments.get(name) or self._arguments.get(self._extra or "")
+        return self._arguments.get(name) or (None if name in self._injected else self._arguments.get(self._extra or ""))
 
     def _argument(self, name: str) -> Argument:
         argument = self._find(name)

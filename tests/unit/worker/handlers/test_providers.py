@@ -121,6 +121,22 @@ def test_an_annotation_that_is_defined_too_late_does_not_become_a_payload_field(
         task.new("mine")
 
 
+def test_a_partial_of_a_resource_is_one_and_a_class_may_quote_its_annotations():
+    class Service:
+        def __init__(self, value: "Alias"):
+            self.value = value
+
+    app, sized = rota.App(), functools.partial(rota.resource(lambda size: [0] * size), 2)
+
+    @app.task
+    def task(model=rota.Depends(sized), service=rota.Depends(Service)):
+        return model, service.value
+
+    with in_memory(app):
+        assert task() == ([0, 0], "plain")
+        assert task()[0] is task()[0]
+
+
 def test_a_resource_leaves_its_function_unmarked_and_serves_fastapi_too():
     def numbers():
         yield object()

@@ -12,6 +12,7 @@ import pytest
 
 import rota
 from rota.testing import in_memory
+from rota.worker.io.resources import loads
 
 
 @pytest.fixture
@@ -283,6 +284,25 @@ async def test_concurrent_calls_share_a_load_that_outlives_its_first_caller(app,
     assert events == ["load"]
 
 
+async def test_a_hung_load_is_given_up(app, queue, monkeypatch):
+    monkeypatch.setattr(loads, "LOAD_S_MAX", 0.0)
+    waits = iter([asyncio.Event().wait, lambda: asyncio.sleep(0)])
+
+    @rota.resource
+    async def model():
+        await next(waits)()
+
+    @app.task(timeout_s=0.01)
+    async def task(m=rota.Depends(model)): ...
+
+    hung = asyncio.create_task(task())
+    await asyncio.sleep(0)
+    await task()
+    hung.cancel()
+    waits = iter([asyncio.Event().wait])
+    assert isinstance((await queue.run_one(task)).error, rota.JobTimeout)
+
+
 async def test_a_resource_whose_task_group_has_failed_is_loaded_again(app):
     ended = asyncio.Event()
 
@@ -380,6 +400,24 @@ def test_every_kind_of_task_can_have_dependencies(app, events):
         app.sync.enqueue(raw, 1)
         assert queue.sync.drain(for_s=61)[0].reason == "1 7"
     assert events == [("on_failure", 7), ("schedule", 7)]
+
+
+def test_a_chunk_has_one_run_of_its_providers(app, events):
+    def transaction():
+        rows = []
+        yield rows
+        events.append(rows)
+
+    @app.chunk_task(size=2, wait_s=0)
+    def task(items: list[int], db=rota.Depends(transaction)):
+        db += items
+        return [] if items == [3, 4] else None
+
+    with in_memory(app) as queue:
+        for item in (1, 2, 3, 4):
+            task.enqueue(item)
+        queue.sync.drain()
+    assert events == [[1, 2], [3], [4]]
 
 
 def test_a_blueprints_task_gets_the_app_that_runs_it():
