@@ -3,7 +3,6 @@
 import signal
 from collections import Counter
 
-
 NOTE = """
 def note(text):
     with open("notes", "a") as file:

@@ -88,7 +88,7 @@ class Task[**P, R]:
         self._handler = call
         self._direct = Handler(KindSettings(name), call, call, self._is_async, msgspec.json.decode)
         self._direct.registry.app_of = app._registry.app_of
-        self._call = injected(function, name=name, is_direct=True)
+        self._call = injected(function, name=name, is_direct=True) if self._arguments._injected else function
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function here and now. No job is added, and the arguments are not checked."""

@@ -25,7 +25,7 @@ from rota.queue.job import ClaimedJob
 from rota.queue.payloads import annotations
 from rota.queue.payloads.noted import decoder, runs_code
 from rota.reflection.introspection import as_quoted, signature_of
-from rota.worker.handlers.markers import without_injected
+lazy from rota.worker.handlers.markers import without_injected
 
 PAYLOAD_TYPE = "__rota_payload__"
 """The function attribute that holds a payload type given to the decorator, so that a child process can find it."""
@@ -149,7 +149,7 @@ def make_handler(
         decode = former.decoder(name) or decode
     kind.check()
     TASK_PACKAGES.add(str(getattr(function, "__module__", "")).partition(".")[0])
-    call = function if inject is None else inject(function, name=name)
+    call = function if inject is None or hasattr(function, IS_TASK) else inject(function, name=name)
     # This is called for every job, so the usual signature gets no wrapper.
     if taken < 2:
         call = functools.partial(_call_with_less, call, taken)

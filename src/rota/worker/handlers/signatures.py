@@ -6,6 +6,7 @@ names and annotations of its parameters show the mistake. That is a guess, so th
 
 import functools
 import re
+import sys
 from collections.abc import Callable
 from inspect import Parameter
 from typing import Any, Final
@@ -19,9 +20,13 @@ _CONTEXT: Final = re.compile(r"^_|^c$|^cx$|ctx|context", re.IGNORECASE)
 def signature_warning(function: Callable[..., Any], *, kind: str) -> str | None:
     """Returns a warning if a handler's parameters will not receive what they seem to expect, or else None."""
     try:
-        parameters = list(without_injected(signature_of(function), function).parameters.values())
+        signature = signature_of(function)
     except TypeError, ValueError:
         return None
+    # A program that has not used `rota.Depends` need not load its module.
+    if "rota.worker.handlers.markers" in sys.modules:
+        signature = without_injected(signature, function)
+    parameters = list(signature.parameters.values())
     positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     if sum(p.default is p.empty for p in positional) > 2:
         # It cannot be called at all, which `make_handler` reports as an error.

@@ -82,9 +82,11 @@ class Arguments(PayloadType, CustomPayload):
         self.function = function
         self._kind = kind
         self._whole = whole
-        self._signature = signature = markers.without_injected(signature, function)
-        self._bind = signature.bind
         self._injected = markers.dependencies_of(function).keys()
+        if self._injected:
+            signature = markers.without_injected(signature, function)
+        self._signature = signature
+        self._bind = signature.bind
         parameters = self._signature.parameters.values()
         self._positional = [p for p in parameters if p.kind in POSITIONAL]
         self._required = [p.name for p in parameters if markers.is_required(p) and p.kind not in VARIADIC]

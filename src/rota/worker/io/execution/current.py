@@ -28,7 +28,8 @@ def current() -> Context:
     if context is None:
         raise RotaError(
             "rota.current() was called outside a job or task. In a thread that a job has started, pass the context as "
-            "an argument, or run the thread's function with contextvars.copy_context().run."
+            "an argument, or run the thread's function with contextvars.copy_context().run. A resource belongs to no "
+            "job, because all jobs of a process share it."
         )
     return context
 

@@ -32,7 +32,7 @@ def task_handler(function: Callable[..., Any], *, name: str) -> Callable[..., An
         if shape.optional or shape.converted or shape.aliases or shape.keywords or is_reshaped
         else Arguments(function, shape.signature, kind=name, whole=whole)
     )
-    run = injected(function, name=name)
+    run = injected(function, name=name) if arguments._injected else function
 
     def call(_ctx: Any, payload: Mapping[str, Any]) -> Any:
         args, kwargs = arguments.for_call(payload)

@@ -8,15 +8,15 @@ from functools import partial
 from typing import Any
 
 from rota.io.without_loop import without_loop
+from rota.queue.outcomes import HandlerOutcome
+from rota.worker.chunks.entries import entries_of
 from rota.worker.handlers import markers
 from rota.worker.handlers.commit_rule import error_for_providers
 from rota.worker.handlers.handler import AROUND
 from rota.worker.handlers.providers import Provider, check_plain, needs_of_task, resources_among, with_overrides
-from rota.worker.io.execution.current import current
 from rota.worker.io.execution.ctx.chunk_context import ChunkContext
 from rota.worker.io.execution.ctx.context import Context
-from rota.worker.chunks.entries import entries_of
-from rota.queue.outcomes import HandlerOutcome
+from rota.worker.io.execution.current import current
 from rota.worker.io.hooks.calls import set_changed
 from rota.worker.io.hooks.state import ResourceScope
 from rota.worker.io.resources.loads import Load, load_of
