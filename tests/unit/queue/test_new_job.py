@@ -32,7 +32,7 @@ Name = StrEnum("Name", ["ACME"])
 
 
 def running(tenant, pausing_job=None):
-    return SimpleNamespace(id=A, tenant=tenant, _pausing_job=pausing_job)
+    return SimpleNamespace(lease=SimpleNamespace(job_id=A), tenant=tenant, _pausing_job=pausing_job)
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from rota.settings import CHECKS, LIMIT_TABLES, Settings, django_setting, loadin
 from rota.settings.fields import TABLE_CHECKS
 from rota.settings.loading import FILE_NAME, FILE_VARIABLE, PREFIX, TABLE_PREFIXES, shortened
 from rota.settings.unread import unread_settings
-from rota.worker.handlers.job_options import KindOptions
+from rota.worker.handlers.job_options import FOR_ENQUEUE, KindOptions
 
 NO_SUCH_SETTING: Final = (
     "Rota has no such setting. Those for the dictionary ROTA are listed in docs/reference/settings.md."
@@ -106,7 +106,7 @@ def _misplaced_options() -> Iterator[str]:
     """Reports the options of tasks that stand beside the OPTIONS of a backend in TASKS."""
     for alias in conf.task_backends():
         for key in map(str, settings.TASKS[alias]):
-            if key.lower() in KindOptions.__annotations__:
+            if key.lower() in KindOptions.__annotations__ and key.lower() not in FOR_ENQUEUE:
                 yield f'TASKS[{alias!r}][{key!r}] is ignored. Write "OPTIONS": {{"{key.lower()}": …}} in its place.'
 
 
