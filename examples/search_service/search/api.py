@@ -11,6 +11,7 @@ from fastapi import Body, Depends, FastAPI, HTTPException, Query, Request
 from fastapi.sse import EventSourceResponse
 from pydantic import BaseModel
 from sqlalchemy import select
+from sqlalchemy.dialects.postgresql import insert
 
 import rota
 from search.background import app
@@ -49,8 +50,9 @@ async def put_document(
     org: str, name: str, text: Annotated[str, Body(embed=True)], request: Request
 ) -> rota.Enqueued[int]:
     """Stores a document and enqueues its indexing in one transaction. The task declares its own tenant and key."""
+    add = insert(Document).values(org=org, name=name, text=text)
     async with request.state.sessions.begin() as db:
-        await db.merge(Document(org=org, name=name, text=text))
+        await db.execute(add.on_conflict_do_update(index_elements=["org", "name"], set_={"text": text}))
         return await index_document.using(conn=db).aenqueue(org, name)
 
 
