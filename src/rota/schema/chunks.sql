@@ -12,7 +12,7 @@ CREATE FUNCTION :"schema".claim_chunks(of_kind text, free integer, size integer,
     cursor_priorities integer[], cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], program text)
     RETURNS TABLE (job :"schema".open_jobs, ripens_in_s double precision, is_cut_short boolean) LANGUAGE plpgsql
     SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off
-    SET jit = off AS $$
+    SET enable_tidscan = on SET jit = off AS $$
 #variable_conflict use_variable
 DECLARE
     counts        CONSTANT boolean := fleet_limit IS NOT NULL OR tenant_limit IS NOT NULL;
@@ -46,7 +46,7 @@ DECLARE
     priorities    integer[] := coalesce(cursor_priorities, '{}');
     times         timestamptz[] := cursor_times;
     after_ids     uuid[] := cursor_ids;
-    ids           uuid[];
+    addresses     tid[];                -- of the chunk's rows
     refused       uuid[] := '{}';       -- by a trigger
     chunk         uuid;
     chunk_bytes   bigint;
@@ -170,9 +170,9 @@ BEGIN
         END IF;
         locks := true;
 
-        SELECT array_agg(member.id) FILTER (WHERE member.bytes_before < 33554432 - total_bytes),
+        SELECT array_agg(member.address) FILTER (WHERE member.bytes_before < 33554432 - total_bytes),
                sum(member.bytes), :ripens_at(member)
-        INTO ids, chunk_bytes, ripens_at
+        INTO addresses, chunk_bytes, ripens_at
         FROM (SELECT locked.*, sum(locked.bytes) OVER (ROWS UNBOUNDED PRECEDING) - locked.bytes AS bytes_before
               FROM (SELECT locked.*
                     FROM (:chunk_candidates(whose, -2147483648, reach)) AS due CROSS JOIN LATERAL (:lock_candidate(due)) AS locked
@@ -190,8 +190,8 @@ BEGIN
         UPDATE :"schema".open_jobs AS j
         SET :lease_terms(holder, clock, lease_s), heartbeat_at = clock, tries = j.tries + 1,
             max_tries = coalesce(j.max_tries, kind_tries), counted = counts, lease_generation = generation,
-            chunk_id = chunk, chunk_size = cardinality(ids)
-        WHERE j.id = ANY (ids)
+            chunk_id = chunk, chunk_size = cardinality(addresses)
+        WHERE j.ctid = ANY (addresses)
         RETURNING j, NULL::double precision, NULL::boolean;
         GET DIAGNOSTICS leased = ROW_COUNT;
         IF leased = 0 THEN

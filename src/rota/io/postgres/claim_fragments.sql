@@ -195,7 +195,7 @@
     SELECT due.*
     FROM :"schema".due_priorities(of_kind, {lowest}, clock, priorities, 1, cardinality(priorities), {by_tenant}, whose) AS level
     CROSS JOIN LATERAL (
-        SELECT o.id, coalesce(o.tenant, '') AS tenant, o.priority, o.run_after, o.chunk_max, o.expires_at
+        SELECT o.ctid AS address, o.id, coalesce(o.tenant, '') AS tenant, o.priority, o.run_after, o.chunk_max, o.expires_at
         FROM :"schema".open_jobs AS o
         WHERE o.state = 'queued' AND o.place = 'worker' AND o.kind = of_kind AND o.priority = level.priority AND {condition}
           AND o.run_after <= upper(span) AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
@@ -206,10 +206,11 @@
     ) AS due
     WHERE {applies}
 
--- Locks one of those jobs, unless it has changed since.
+-- Locks one of those jobs, unless it has changed since. The address saves a lookup in the primary key, and stays valid
+-- while the row is locked.
 :lock_candidate(job) =
-    SELECT o.id, o.run_after, o.expires_at, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
-    WHERE o.id = {job}.id AND o.state || o.place = 'queuedworker' AND o.run_after <= clock
+    SELECT o.ctid AS address, o.run_after, o.expires_at, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
+    WHERE o.ctid = {job}.address AND :unindexed(o.state) = 'queued' AND o.run_after <= clock
       AND o.chunk_max IS NOT DISTINCT FROM {job}.chunk_max AND coalesce(o.tenant, '') = {job}.tenant
       AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)
     FOR UPDATE SKIP LOCKED
