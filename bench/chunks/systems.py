@@ -21,7 +21,7 @@ class System:
         name: Its module in `programs/`.
         label: Its name in the report.
         worker: The worker's command, from the environment's `bin`.
-        items: The size of its backlog in each workload. Each system gets a few seconds of work.
+        items: The size of its backlog in each workload. Each system gets a second of work or more.
         unfinished: The query that counts its unfinished items, unless they are in Redis.
         failed: The query that counts the items that did not succeed at once, if the system records that.
     """
@@ -61,20 +61,20 @@ def _rota(name: str, label: str, **items: int) -> System:
 SYSTEMS: Final = {
     system.name: system
     for system in (
-        _rota("rota_chunks", "a chunk task", upsert=50_000, service=50_000),
+        _rota("rota_chunks", "a chunk task", upsert=30_000, service=30_000),
         System(
             "loop",
             "a hand-written loop",
             "python -m {module} work",
-            {"upsert": 50_000, "service": 50_000},
+            {"upsert": 30_000, "service": 30_000},
             unfinished="SELECT count(*) FROM pending",
         ),
-        _rota("rota_single", "one job for each call", upsert=4000, service=1000),
+        _rota("rota_single", "one job for each call", upsert=2000, service=1000),
         System(
             PEER,
             "celery-batches on Redis",
             "celery --app={module} worker --concurrency={calls} --without-mingle --without-gossip --without-heartbeat",
-            {"upsert": 5000, "service": 5000},
+            {"upsert": 3000, "service": 3000},
         ),
     )
 }
