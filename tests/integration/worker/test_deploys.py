@@ -10,6 +10,8 @@ from rota.model.ids import Holder
 from rota.queue.io.store import Store
 from rota.queue.job import ClaimRequest
 from rota.queue.limits import Chunking, Limits
+from rota.queue.monitor.blockers import blockers_of
+from rota.queue.monitor.io.queries import MonitorQueries
 from rota.testing import drain
 
 TASKS = """
@@ -39,11 +41,8 @@ def test_an_old_worker_leaves_new_arguments_to_a_new_one_which_also_runs_former_
     for item in ('{"item": {"cents": 5}}', '{"item": {"euros": 1}}'):
         site.sql("SELECT rota.enqueue('chunk', %s::jsonb)", item)
     assert site.rota("worker", "shop:app", "--burst").status == 0
-    waiting = site.sql("SELECT id, tries FROM rota.open_jobs WHERE unknown_since IS NOT NULL ORDER BY id")
-    assert [tries for _, tries in waiting] == [0, 0, 0]
-    why = site.rota("jobs", "why", str(waiting[0][0])).out
-    assert "waits for a newer worker" in why
-    assert "has no parameter 'cents'" in why
+    waiting = site.sql("SELECT tries FROM rota.open_jobs WHERE unknown_since IS NOT NULL")
+    assert waiting == [(0,)] * 3
 
     site.write("def settle(cents): return [cents]", name="library.py", header="")
     upgrade = "upgrade=lambda old: {'cents': 100 * old['euros']}"
@@ -84,9 +83,14 @@ async def test_a_job_that_has_waited_in_vain_fails_like_any_invalid_one(app):
 
     job = await app.enqueue(rota.NewJob("work", '{"newer": 1}'))
     await drain(app)
-    assert (await app.status(job)).state == "queued"
-    await (await app._database()).fetch("UPDATE rota.open_jobs SET unknown_since = now() - interval '597 s'")
-    await drain(app, for_s=12)
+    database = await app._database()
+    (row,) = await Store(database).show(job.id)
+    blocker = next(blockers_of(await MonitorQueries(database).facts(row)))
+    assert (row.state, row.tries, blocker.code) == ("queued", 0, "unknown_argument")
+    assert "has no parameter 'newer'" in blocker.details[0]
+
+    await database.fetch("UPDATE rota.open_jobs SET unknown_since = now() - interval '599 s'")
+    await drain(app, for_s=9)
     assert failures == [("InvalidPayload", "Task work() has no parameter 'newer'.")]
 
 

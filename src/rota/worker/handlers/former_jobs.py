@@ -67,9 +67,9 @@ def aliases_by_task(functions: Mapping[str, Callable[..., Any]]) -> dict[str, tu
     return found
 
 
-def with_former_names(table: Mapping[str, Sequence[str]], aliases: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
+def with_former_names(table: Mapping[str, Sequence[str]], aliases: Mapping[str, Sequence[str]]) -> dict[str, tuple[str, ...]]:
     """Returns the setting `roles` with each task's aliases beside its name."""
-    return {role: [one for name in names for one in (name, *aliases.get(name, ()))] for role, names in table.items()}
+    return {role: (*names, *(alias for name in names for alias in aliases.get(name, ()))) for role, names in table.items()}
 
 
 def under_each_name(handler: Handler, aliases: Sequence[str]) -> dict[str, Handler]:

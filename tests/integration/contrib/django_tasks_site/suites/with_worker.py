@@ -100,6 +100,17 @@ class Results(TestCase):
     def test_a_return_value_that_is_not_json_fails_the_task(self):
         self.assertIs(finished(tasks.return_a_set.enqueue()).errors[0].exception_class, TypeError)
 
+    def test_an_unknown_argument_waits_for_a_newer_worker(self):
+        deadline = time.monotonic() + 120
+        for payload in ({"args": [1, 2, 3]}, {"args": [1], "kwargs": {"c": 3}}):
+            job = app.sync.enqueue("store.tasks.add", payload)
+            while (row := Job.objects.get(pk=job.id)).last_error is None:
+                self.assertLess(time.monotonic(), deadline)
+                time.sleep(0.05)
+            self.assertIn("has no parameter", row.last_error)
+            self.assertIsNone(row.finished_at)
+            app.sync.cancel(job)
+
     def test_a_timeout_has_an_exception_class(self):
         result = finished(tasks.hang.enqueue())
         self.assertEqual([error.exception_class for error in result.errors], [rota.JobTimeout])
