@@ -52,7 +52,11 @@ def test_a_waiting_job_keeps_its_turn_and_uses_neither_its_only_start_nor_the_ra
     ran = []
     newer = rota.App(settings=rota.Settings()).task(lambda number, newer: None, name="work")
     options = {"name": "work", "at_most_once": True, "rate": rota.Rate(2, per_s=3600)}
-    app.task(lambda number: ran.append(number), **options)
+
+    @app.task(**options)
+    def work(number):
+        ran.append(number)
+
     with in_memory(app) as queue:
         app.sync.enqueue(newer.using(order_key="key").new(1, newer=1))
         app.sync.enqueue("work", {"number": 2}, order_key="key")

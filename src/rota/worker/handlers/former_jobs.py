@@ -2,6 +2,7 @@
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -67,9 +68,13 @@ def aliases_by_task(functions: Mapping[str, Callable[..., Any]]) -> dict[str, tu
     return found
 
 
-def with_former_names(table: Mapping[str, Sequence[str]], aliases: Mapping[str, Sequence[str]]) -> dict[str, tuple[str, ...]]:
+def with_former_names(
+    table: Mapping[str, Sequence[str]], aliases: Mapping[str, Sequence[str]]
+) -> dict[str, tuple[str, ...]]:
     """Returns the setting `roles` with each task's aliases beside its name."""
-    return {role: (*names, *(alias for name in names for alias in aliases.get(name, ()))) for role, names in table.items()}
+    return {
+        role: (*names, *(alias for name in names for alias in aliases.get(name, ()))) for role, names in table.items()
+    }
 
 
 def under_each_name(handler: Handler, aliases: Sequence[str]) -> dict[str, Handler]:
@@ -79,6 +84,8 @@ def under_each_name(handler: Handler, aliases: Sequence[str]) -> dict[str, Handl
     others = {name: tuple(other for other in names if other != name) for name in names}
     handlers = {names[0]: replace(handler, kind=replace(handler.kind, other_names=others[names[0]]))}
     for alias in aliases:
-        kind = replace(handler.kind, name=alias, other_names=others[alias], is_periodic=False)
-        handlers[alias] = replace(handler, kind=kind, decode=former.decoder(alias) or handler.decode)
+        arguments = copy(former.arguments)
+        arguments.upgrading = former.decoder(alias)
+        kind = replace(handler.kind, name=alias, other_names=others[alias], is_periodic=False, payload_type=arguments)
+        handlers[alias] = replace(handler, kind=kind, decode=arguments.upgrading or handler.decode)
     return handlers

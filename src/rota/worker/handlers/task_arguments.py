@@ -73,7 +73,12 @@ class Arguments(PayloadType, CustomPayload):
         signature: The parameters that its caller passes.
         kind: The task's name, for messages.
         whole: The classes of payloads that Rota builds itself. A parameter of such a class takes the whole payload.
+
+    Attributes:
+        upgrading: Set on the copy for an alias, if its jobs have former arguments: the decoder that converts them.
     """
+
+    upgrading: Callable[[str], Any] | None = None
 
     def __init__(
         self, function: Callable[..., Any], signature: inspect.Signature, *, kind: str, whole: Sequence[type] = ()
@@ -193,6 +198,9 @@ class Arguments(PayloadType, CustomPayload):
 
     def check_text(self, text: str) -> None:
         """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""
+        if self.upgrading is not None:
+            self.upgrading(text)
+            return
         self._decode_fields(text)
         for name, raw in split_fields(str(text)).items():
             try:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 import rota
+from rota.queue.payloads.payload_type import check_entered
 from rota.testing import in_memory
 
 
@@ -34,6 +35,15 @@ def test_an_alias_of_a_blueprints_task_has_its_options_and_its_result_type():
         assert (ran.job.task, ran.job.max_tries) == ("bill", 7)
         assert app.sync.result(job) == Receipt(5)
     assert charge.new(1).kind == "charge"
+
+
+def test_an_operator_enters_former_arguments_only_for_a_former_name():
+    app = new_app()
+    app.task(lambda cents: None, name="charge", aliases=["bill"], upgrade=lambda old: {"cents": old["euros"]})
+    check_entered(app._handlers["bill"].kind.payload_type, '{"euros": 1}')
+    for name, text in (("bill", "{}"), ("charge", '{"euros": 1}')):
+        with pytest.raises(rota.PayloadError):
+            check_entered(app._handlers[name].kind.payload_type, text)
 
 
 def test_a_role_that_lists_a_task_runs_its_aliases():

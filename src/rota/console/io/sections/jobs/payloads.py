@@ -27,6 +27,8 @@ def payload_types(call: Call) -> dict[str, Any]:
 def parameters_of(payload_type: Any) -> list[TaskParameter] | None:
     """Returns the parameters of a task with this payload type, if they are known."""
     if isinstance(payload_type, Arguments):
+        if payload_type.upgrading is not None:
+            return None
         shape = shape_of(payload_type.function)
         return of_signature(shape.signature, shape.optional)
     return of_class(payload_type)
