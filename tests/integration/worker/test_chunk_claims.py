@@ -7,13 +7,15 @@ from datetime import UTC, datetime
 import pytest
 
 from rota.queue.claims.claim_cursor import ClaimCursor
-from rota.queue.job import ClaimRequest, Conditions, NewJob, State
-from rota.queue.limits import Chunking, Limits
+from rota.queue.job import ClaimRequest, Conditions, NewJob, Release, State
+from rota.queue.limits import Chunking, Limits, Rate
 from rota.queue.monitor.blockers import blockers_of
 from rota.queue.monitor.io.backlogs import read_backlogs
 from rota.queue.monitor.io.queries import MonitorQueries
 from rota.queue.monitor.overview import JobCount
 from rota.queue.monitor.summary import ServerSummary
+from rota.worker.claiming.events import Claim
+from rota.worker.claiming.io.claimer import Claimer
 from tests.conformance.queues import HOLDER
 from tests.integration.worker.test_concurrency import all_done
 from tests.integration.worker.test_worker import NEVER_S, is_subscribed, made_bench, until, working
@@ -71,6 +73,36 @@ async def test_claim_starts_at_its_cursors(bench):
     marks = [ClaimCursor("work", priority, age_s=3600.0) for priority in (0, 2)]
     reply = await bench.store.claim_chunks(request(size=2, wait_s=0), holder=HOLDER, marks=marks)
     assert [[job.priority for job in first._chunk] for first in reply.jobs] == [[2, 1], [1]]
+
+
+async def test_cursors_leave_no_waiting_or_returned_job_behind(bench):
+    claimer = Claimer(bench.store, holder=HOLDER)
+
+    async def take():
+        return await claimer.run(Claim([request(size=2, wait_s=1e9)]))
+
+    await bench.store.enqueue_many(jobs("a", run_after=LONG_AGO) + jobs("xy", tenant="other", run_after=LONG_AGO))
+    assert [job.tenant for job in await take()] == ["other"]
+    await bench.store.enqueue_many(jobs("b"))
+    (first,) = await take()
+    await bench.store.release([Release(job.lease) for job in first._chunk])
+    claimer.returned(["work"])
+    assert [job.id for job in await take()] == [first.id]
+
+
+async def test_claims_and_splits_with_limits_take_turns(bench):
+    await bench.store.enqueue_many(jobs("abc"))
+    rate = Rate(1, 3600)
+    waiting = "SELECT count(*) = 3 FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))"
+    async with asyncio.TaskGroup() as tasks, bench.conn.transaction():
+        await bench.conn.execute("SELECT rota.take_start('work', 1, 3600, NULL)")
+        split = tasks.create_task(bench.store.take_start("work", rate))
+        by_rate, _ = [
+            tasks.create_task(bench.store.claim_chunks(request(limits=limits), holder=HOLDER))
+            for limits in (Limits(rate=rate), Limits(fleet=0))
+        ]
+        await until(lambda: bench.value(waiting), what="all three wait for the lock")
+    assert (split.result(), by_rate.result().jobs) == (False, [])
 
 
 @pytest.mark.ci
