@@ -1,15 +1,18 @@
-"""`rota doctor`: checks the database, the workers and the runners, and prints advice for each problem."""
+"""`rota doctor`: checks the database, the workers and the runners, or a program, and prints advice."""
 
 import asyncio
+import sys
+from contextlib import redirect_stdout
 from dataclasses import asdict
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 from click.exceptions import Exit
 from rich.text import Text
 
 from rota.app import App
 from rota.cli.each_database import covered
-from rota.cli.options import Dsn, Json, Schema, read_settings
+from rota.cli.options import Dsn, Json, Schema, load_app, read_settings
+from rota.cli.parameters import Argument
 from rota.cli.slots.doctor import check_exec_servers
 from rota.errors import RotaError
 from rota.formats.vocabulary import label
@@ -18,6 +21,8 @@ from rota.io.postgres.statements import Statements
 from rota.queue.monitor.health import Check, Level, has_findings
 from rota.runners.monitor.io.doctor import run_checks
 from rota.runners.monitor.io.local_mode import check_local_mode
+lazy from rota.cli.doctor_code import check_code, code_of
+lazy from rota.queue.monitor.code_fit import Code
 
 LEVEL_LABELS: Final = {
     Level.OK: ("ok", "green"),
@@ -28,12 +33,26 @@ LEVEL_LABELS: Final = {
 INDENT: Final = 24
 
 
-def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> None:
+def doctor(
+    app: Annotated[
+        str | None,
+        Argument(help="Check the stored jobs against this program instead, as shop:app.", metavar="APP"),
+    ] = None,
+    dsn: Dsn = None,
+    schema: Schema = None,
+    as_json: Json = False,
+) -> None:
     """Check the database and the workers, and suggest a fix for each problem.
+
+    With APP, it checks only whether that code can run the open jobs and the stored schedules, so that it can gate a
+    deploy.
 
     With several databases, it checks all of them unless one is selected. Exits with status 1 if there is a warning or a
     problem.
     """
+    if app is not None:
+        _check_program(app, dsn=dsn, schema=schema, as_json=as_json)
+        return
     program = App(settings=read_settings(dsn=dsn, schema=schema))
     if names := covered(program.settings):
         _report_each(asyncio.run(_check_each(program, names)), as_json=as_json)
@@ -46,7 +65,37 @@ def doctor(dsn: Dsn = None, schema: Schema = None, as_json: Json = False) -> Non
         finally:
             await program.stop()
 
-    checks = asyncio.run(run())
+    _report(asyncio.run(run()), as_json=as_json)
+
+
+def _check_program(name: str, *, dsn: str | None, schema: str | None, as_json: bool) -> None:
+    # What the program prints is not a result of this command.
+    with redirect_stdout(sys.stderr):
+        program = load_app(name, dsn=dsn, schema=schema)
+        found = asyncio.run(_check_code_in_each(program, code_of(program)))
+    if covered(program.settings):
+        _report_each(found, as_json=as_json)
+    else:
+        _report(found[""], as_json=as_json)
+
+
+async def _check_code_in_each(program: App, code: Code) -> dict[str, list[Check]]:
+    """Returns the checks by database. Unless there are several, the key is empty."""
+    found = {}
+    try:
+        if not (names := covered(program.settings)):
+            return {"": await check_code(program, code)}
+        for name in names:
+            try:
+                found[name] = await check_code(program.on(name), code)
+            except RotaError as error:
+                found[name] = [Check("database", Level.PROBLEM, str(error))]
+    finally:
+        await program.stop()
+    return found
+
+
+def _report(checks: list[Check], *, as_json: bool) -> None:
     if as_json:
         terminal.print_json(plain(checks))
     else:

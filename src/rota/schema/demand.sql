@@ -10,6 +10,7 @@ CREATE TABLE :"schema".declared_kinds (
     time_zone           text,  -- TIME_ZONE of its Django project: see default_schedule_zone
     signature           jsonb,  -- its parameters, for filters: see rota.queue.payloads.signatures
     other_names         text[],  -- the other names of a task with aliases: see room_with_aliases
+    app                 jsonb,  -- as in servers.origins, so that `rota doctor APP` knows the tasks of other programs
     CONSTRAINT declared_kinds_pkey PRIMARY KEY (kind)
 );
 
@@ -29,19 +30,21 @@ CREATE TABLE :"schema".role_capacities (
 CREATE FUNCTION :"schema".worker_registered() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $function$
 BEGIN
-    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone, signature, other_names)
+    INSERT INTO :"schema".declared_kinds AS d (kind, roles, limits, time_zone, signature, other_names, app)
     SELECT k.key, ARRAY(SELECT jsonb_array_elements_text(k.value -> 'roles')), k.value -> 'limits',
            k.value ->> 'time_zone', (k.value ->> 'signature')::jsonb,
-           CASE WHEN k.value ? 'other_names' THEN ARRAY(SELECT jsonb_array_elements_text(k.value -> 'other_names')) END
+           CASE WHEN k.value ? 'other_names' THEN ARRAY(SELECT jsonb_array_elements_text(k.value -> 'other_names')) END,
+           NEW.origins -> 'app'
     FROM jsonb_each(NEW.declared) AS k
     ORDER BY k.key COLLATE "C"
-    -- A worker of the previous release declares neither a signature nor other names.
+    -- A worker of the previous release declares no signature, other names or app.
     ON CONFLICT (kind) DO UPDATE SET roles = EXCLUDED.roles, limits = EXCLUDED.limits, time_zone = EXCLUDED.time_zone,
                                      signature = coalesce(EXCLUDED.signature, d.signature),
-                                     other_names = coalesce(EXCLUDED.other_names, d.other_names)
-    WHERE (d.roles, d.limits, d.time_zone, d.signature, d.other_names)
+                                     other_names = coalesce(EXCLUDED.other_names, d.other_names),
+                                     app = coalesce(EXCLUDED.app, d.app)
+    WHERE (d.roles, d.limits, d.time_zone, d.signature, d.other_names, d.app)
           IS DISTINCT FROM (EXCLUDED.roles, EXCLUDED.limits, EXCLUDED.time_zone, coalesce(EXCLUDED.signature, d.signature),
-                            coalesce(EXCLUDED.other_names, d.other_names));
+                            coalesce(EXCLUDED.other_names, d.other_names), coalesce(EXCLUDED.app, d.app));
     RETURN NULL;
 END
 $function$;

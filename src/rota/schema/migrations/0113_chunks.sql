@@ -12,3 +12,6 @@ ALTER TABLE :"schema".pending_cancels ADD COLUMN replaces boolean NOT NULL DEFAU
 
 -- Links the names of a task that has aliases.
 ALTER TABLE :"schema".declared_kinds ADD COLUMN other_names text[];
+
+-- The app that declared a task last.
+ALTER TABLE :"schema".declared_kinds ADD COLUMN app jsonb;
