@@ -97,8 +97,8 @@ async def test_the_database_remembers_the_app_of_a_task_without_its_workers(migr
         origins = f"""'{{"app": [{{"name": "{module}"}}]}}'""" if module else "NULL"
         psql(
             migrated_dsn,
-            f"""INSERT INTO rota.servers (holder, host, pid, version, role, kinds, running, passes, draining, started_at,
-                                          seen_at, declared, origins)
+            f"""INSERT INTO rota.servers (holder, host, pid, version, role, kinds, running, passes, draining,
+                                          started_at, seen_at, declared, origins)
                 VALUES ('h', 'h', 1, '1', 'all', '{{}}', '{{}}', '{{}}', false, now(), now(),
                         '{{"call": {{"roles": [], "limits": {{}}}}}}', {origins});
                 DELETE FROM rota.servers""",

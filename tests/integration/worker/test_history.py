@@ -418,7 +418,7 @@ async def test_waiting_for_a_result_fails_when_the_app_stops(bench: Bench) -> No
     waiting = asyncio.create_task(bench.app.result(job))
     await asyncio.sleep(0)
     backend = bench.app._database_backend
-    await until(lambda: len(backend._results.get()._waiters) == 1)
+    await until(lambda: len(backend._results.get()._poller._waiters) == 1)
     await bench.app.stop()
     with pytest.raises(rota.DatabaseAway, match="The program is stopping"):
         await waiting
@@ -442,5 +442,5 @@ async def test_concurrent_waits_for_results_share_one_query(bench: Bench) -> Non
         ended = await asyncio.gather(*waits, return_exceptions=True)
     assert {type(one) for one in ended} == {rota.JobCancelled}
     assert max(batch_sizes) == 300
-    assert len(results._waiters) == 0
+    assert len(results._poller._waiters) == 0
     await results.stop()

@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: e90603103a
+-- routines: d1a1fe80ac
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,
