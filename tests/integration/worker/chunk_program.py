@@ -73,7 +73,7 @@ def entry(item):  # noqa: PLR0912 - one arm for each
             os.kill(os.getpid(), signal.SIGKILL)
         case "hold the GIL":
             re.match(r"(a+)+$", "a" * 64 + "b")
-        case "block the loop":
+        case "block":
             time.sleep(600)
         case "step":
             rota.current().step_sync("one", int)
@@ -108,6 +108,9 @@ def in_thread(items: list[Item]):
     record(items)
     while must_wait(items):
         if rota.current().should_stop:
+            Path(f"{items[0]['key']}.stopping").touch()
+            while must_wait([item for item in items if item["do"] == "wait"]):
+                time.sleep(0.01)
             return [rota.Fail("stopped")] * len(items)
         time.sleep(0.01)
     return entries(items)
@@ -126,6 +129,7 @@ app.chunk_task(in_loop, name="one_slot", size=4, wait_s=0, limit=1)
 app.chunk_task(in_loop, name="backs_off", size=8, wait_s=0, retry=rota.Fixed(3600))
 app.chunk_task(in_loop, name="rated", size=8, wait_s=0, rate=rota.Rate(2, 3600))
 app.chunk_task(in_loop, name="short_lease", size=4, wait_s=0, lease_s=2, max_tries=1, limit=1)
+app.chunk_task(in_thread, name="short_lease_in_thread", size=4, wait_s=0, lease_s=2, max_tries=1, limit=1)
 app.chunk_task(in_loop, name="renews", size=4, wait_s=0, lease_s=600, heartbeat_s=0.1)
 
 

@@ -15,6 +15,29 @@ from tests.integration.sites import Site
 PROGRAM = Path(__file__).with_name("chunk_program.py")
 FAST = {"ROTA_POLL_S": "0.05", "ROTA_CANCEL_GRACE_S": "0.5"}
 PLACES = ["in_loop", "in_thread", "in_child"]
+REPORTING = """
+import sentry_sdk
+from opentelemetry import trace
+from opentelemetry.sdk.trace import TracerProvider, export
+
+def note(*values):
+    with open("reports", "a") as reports:
+        reports.write(json.dumps(values) + "\\n")
+
+class Events(sentry_sdk.transport.Transport):
+    def capture_envelope(self, envelope):
+        if event := envelope.get_event():
+            note(event["tags"]["job_id"], event["exception"]["values"][-1]["type"])
+
+class Spans(export.SpanExporter):
+    def export(self, spans):
+        for span in spans:
+            note(span.attributes["messaging.message.id"], span.status.status_code.name)
+
+sentry_sdk.init("http://key@127.0.0.1/1", transport=Events, auto_enabling_integrations=False)
+trace.set_tracer_provider(provider := TracerProvider())
+provider.add_span_processor(export.SimpleSpanProcessor(Spans()))
+"""
 KEYS = itertools.count()
 PLACE_OR_SIZE = re.compile(r" \(\S+\)$|_[18]\b")
 
@@ -158,6 +181,16 @@ def test_a_cancel_ends_only_its_job(shared):
         assert together.rows("lease_epoch") == [(1,)] * 3
 
 
+def test_a_cancelled_job_keeps_its_lease_while_a_call_has_its_item(shared):
+    jobs = Jobs(shared, "in_thread_8", ["wait", "ok"])
+    jobs.wait_for_call(1)
+    jobs.cancel(1)
+    until((shared.folder / f"{jobs.keys[0]}.stopping").exists, "the call is asked to stop")
+    assert jobs.rows("state") == [("leased",)] * 2
+    jobs.let_go(0)
+    assert jobs.ends() == [done("wait"), ("cancelled", 1, None)]
+
+
 def test_a_job_that_waits_for_its_half_is_cancelled_at_once(shared):
     jobs = Jobs(shared, "in_loop_8", ["wait", "ok", "ok", "hang"], timeouts=[None, None, None, 0.1])
     until(lambda: [0, 1] in jobs.calls(), "the first half is called")
@@ -235,6 +268,15 @@ def test_the_context_serves_all_jobs_of_the_call(shared, place):
     until(lambda: shared.sql(logs, jobs.ids) == [({"rows": 7},)] * 2, "both jobs have the record")
 
 
+@pytest.mark.parametrize("place", ["in_loop", "in_child"])
+def test_only_the_job_with_an_unknown_argument_waits_for_a_newer_worker(shared, place):
+    payloads = [json.dumps({"item": {"do": "ok", "key": "-"}, **more}) for more in ({}, {"new": 1})]
+    query = "SELECT (rota.enqueue(%s, payload, tenant => 'deploy')).id FROM unnest(%s::jsonb[]) AS payload"
+    (known,), (unknown,) = shared.sql(query, f"{place}_8", payloads)
+    assert shared.outcomes(f"id = '{known}'") == [("done", {"did": "ok"})]
+    shared.wait_until(f"tries = 0 AND unknown_since IS NOT NULL FROM rota.open_jobs WHERE id = '{unknown}'")
+
+
 def test_an_enqueue_in_a_call_inherits_the_tenant(shared):
     shared.sql(
         "SELECT rota.enqueue('fan_out', jsonb_build_object('item', n), tenant => 'fans') FROM generate_series(1, 2) n"
@@ -258,6 +300,17 @@ def test_a_shutdown_gives_all_jobs_back(shared):
 
 
 @pytest.mark.ci
+def test_each_job_has_its_own_span_and_sentry_event(own):
+    own.write(REPORTING, header=PROGRAM.read_text())
+    cases = [Jobs(own, f"{place}_8", ["ok", "final error", "raise fail"]) for place in PLACES]
+    assert own.rota("worker", "shop:app", "--burst").status == 0
+    reports = [json.loads(line) for line in (own.folder / "reports").read_text().splitlines()]
+    for jobs in cases:
+        by_job = [sorted(value for of_job, value in reports if of_job == str(job_id)) for job_id in jobs.ids]
+        assert by_job == [["UNSET"], ["ERROR", "KeyError"], ["ERROR", "Fail"]]
+
+
+@pytest.mark.ci
 def test_a_killed_worker_costs_a_chunk_no_try(own):
     jobs = Jobs(own, "short_lease", ["ok", "ok", "wait", "ok"])
     worker = own.worker("--alone")
@@ -278,9 +331,12 @@ def test_an_item_that_kills_its_worker_fails_no_other(own):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("bad", ["block the loop", pytest.param("hold the GIL", marks=pytest.mark.soak)])
-def test_a_call_that_ends_its_worker_halves_its_chunk_without_a_try(own, bad):
-    jobs = Jobs(own, "short_lease", ["ok", bad])
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("task", "bad"), [("short_lease", "block"), ("short_lease", "hold the GIL"), ("short_lease_in_thread", "block")]
+)
+def test_a_call_that_ends_its_worker_halves_its_chunk_without_a_try(own, task, bad):
+    jobs = Jobs(own, task, ["ok", bad])
     own.worker()
     own.outcomes(f"id = '{jobs.ids[0]}'")
     assert jobs.rows("state, tries")[0] == ("done", 1)
