@@ -25,7 +25,7 @@ ONLY_OPEN = {
     "once_epoch", "start_claim", "prefetch_epoch", "interrupted_epoch", "grace_until", "placed_epoch",
     "again_epoch", "compensation_asked_at", "compensation_epoch", "compensation_reason", "handles_error",
     "set_aside_for", "set_aside_due", "awaited_results", "expires_s", "key_xact", "on_duplicate", "replaced_as",
-    "redeliveries", "needs", "serial_turn",
+    "redeliveries", "needs", "serial_turn", "chunk_id", "chunk_size", "chunk_max", "unknown_since",
 }  # fmt: skip
 ONLY_ENDED = {
     "finished_at",

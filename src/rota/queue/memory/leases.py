@@ -207,7 +207,7 @@ class MemoryLeases:
 
         The start of a chunk is refunded with the last of its jobs, if all of them are given.
         """
-        refunded = []
+        refunded: list[JobId] = []
         for lease in sorted(leases):
             row = self._rows.leased(lease)
             if row is not None and row.started_at is not None:
