@@ -64,7 +64,8 @@ async def test_it_reads_every_page_of_jobs_values_schedules_and_follow_ups(migra
             await mail.aenqueue("hunter2", Receipt(number))
             await old.schedules.set(f"daily-{number}", mail.new("hunter2", Receipt(1)), every_s=3600)
             await old.enqueue_batch([sms.new()], then=mail.new("hunter2", Receipt(1)))
-        psql(migrated_dsn, "UPDATE rota.open_jobs SET run_after = now() + '1 day' WHERE kind = 'sms'")
+        await old.enqueue("video.compile")
+        psql(migrated_dsn, "UPDATE rota.open_jobs SET place = 'cloud' WHERE kind = 'video.compile'")
         assert await findings(old) == {
             "ok: checked 8 open jobs against the code",
             "ok: checked 3 stored schedules against the code",

@@ -33,12 +33,15 @@ class StoredWork:
         return row["last_id"], row["jobs"]
 
     async def jobs(self, kinds: Collection[str], *, last_id: JobId | None) -> AsyncIterator[list[Work]]:
-        """Yields the open jobs up to an ID. Those of other kinds have no payload."""
-        async for rows in self._pages("stored_jobs.sql", list(kinds), PAGE_ROWS, last_id, key=("id",)):
+        """Yields the open jobs that workers run, up to the page with an ID. Other kinds have no payload."""
+        async for rows in self._pages("stored_jobs.sql", list(kinds), PAGE_ROWS, key=("id",)):
             yield [
                 Work(Source.JOB, str(row["id"]), row["kind"], _payload(row), row["is_pass_run"], row["is_celery"])
                 for row in rows
+                if row["place"] == "worker"
             ]
+            if last_id is None or rows[-1]["id"] >= last_id:
+                return
 
     async def schedules(self) -> AsyncIterator[list[Work]]:
         """Yields the stored schedules."""
