@@ -125,7 +125,7 @@ def with_its_notes(text: str | None) -> tuple[str | None, str | None]:
     return text, None
 
 
-def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool = False) -> Decode:
+def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool = False, is_part: bool = False) -> Decode:
     """Returns a function that decodes JSON text and applies its notes, or raises `PayloadError` with the path.
 
     Args:
@@ -133,6 +133,7 @@ def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool =
         catches_all: Whether unexpected exceptions from the type's own code also become a `PayloadError`. A worker
             passes False: there such an exception is a failed try, and the next try may succeed.
         finds_subclasses: Whether an object without notes becomes the subclass that has exactly its fields.
+        is_part: Whether the text is one argument, in which `{}` never stands for a missing payload.
 
     Raises:
         TypeError: JSON cannot be decoded into this type at all.
@@ -150,7 +151,7 @@ def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool =
             return text.decoded(validate if _names_classes(text.note) else guess, plan)
         except Exception as error:
             # A job that was enqueued without a payload has `{}`.
-            if plan.takes_none and text == "{}" and not note_of(text).type:
+            if plan.takes_none and text == "{}" and not is_part and not note_of(text).type:
                 return None
             invalid = explained(error)
             if invalid is None and not catches_all:

@@ -46,8 +46,8 @@ class Argument:
     def __init__(self, annotation: Any, *, trusts: bool = False) -> None:
         self.annotation = annotation
         self.plan = plan_of(annotation, trusts)
-        self.decode = decoder(self.plan)
-        self._check = decoder(self.plan, catches_all=True)
+        self.decode = decoder(self.plan, is_part=True)
+        self._check = decoder(self.plan, catches_all=True, is_part=True)
         self.needs_bytes = self.plan.allows(bytes) and not self.plan.allows(str)
 
     def fits(self, text: str) -> bool:

@@ -126,3 +126,10 @@ def test_an_annotation_is_resolved_on_first_use():
     payload_type = arguments(late)
     with pytest.raises(SettingsError, match=r"parameter 'order' of task 'work' cannot be used"):
         payload_type.decoder()
+
+
+def test_an_empty_object_is_not_taken_for_none():
+    def work(tick: Tick | None = None): ...
+
+    with pytest.raises(PayloadError, match="due_at"):
+        arguments(work).decoder()('{"tick": {}}')

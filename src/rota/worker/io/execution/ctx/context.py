@@ -49,6 +49,7 @@ from rota.worker.io.execution.logs.command_log import CommandLog
 from rota.worker.io.execution.logs.job_logger import JobLogger, job_logger
 from rota.worker.io.hooks.enqueueing import enqueueing
 from rota.worker.io.hooks.sending import sending
+lazy from rota.app import App
 
 NOT_IN_A_CHILD: Final = (
     "ctx.exec needs the worker's exec client, and a child process has none: use ctx.run_sync in a plain function, "
@@ -119,10 +120,11 @@ class Context(StepCalls):
         return self.job.id
 
     @property
-    def app(self) -> Any:
+    def app(self) -> App:
         """The `App` that runs the job. A blueprint's task can use it without importing it."""
         handler = self._host.handler
-        return handler.registry.app_of(handler.kind.name)
+        app: App = handler.registry.app_of(handler.kind.name)
+        return app
 
     @property
     def state(self) -> Mapping[str, Any]:
