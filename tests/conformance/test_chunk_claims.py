@@ -68,6 +68,16 @@ async def test_chunk_has_no_job_that_may_not_start(queue: Queue, limits) -> None
     assert await chunks(queue, limits=limits) == [[first, last]]
 
 
+@pytest.mark.parametrize("last", [[{}], [{}, {"max_tries": 1}], [{"conditions": Conditions(expires_s=99)}, {}]])
+async def test_only_full_chunks_of_new_jobs_are_prefetched(queue: Queue, last) -> None:
+    ids = await add(queue, 6)
+    for options in last:
+        await queue.add(**options)
+    assert await chunks(queue, size=2, free=1, prefetch=1) == [ids[:2], ids[2:4]]
+    assert await chunks(queue, size=2, free=0, prefetch=5) == [ids[4:]]
+    assert [(await queue.row(one)).heartbeat_at < queue.now for one in ids] == [False] * 2 + [True] * 4
+
+
 # Waiting for more jobs
 
 

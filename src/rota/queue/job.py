@@ -4,7 +4,7 @@ Types with one instance per job are msgspec Structs, which are ten times faster 
 `NEXT_STATES` defines the allowed state transitions, and both stores are tested against it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -468,6 +468,11 @@ class ChunkClaim(Struct, frozen=True):
     jobs: list[ClaimedJob]
     ripens_in_s: float | None = None
     is_cut_short: bool = False
+
+
+def with_chunks(claimed: Iterable[ClaimedJob]) -> list[ClaimedJob]:
+    """Returns all jobs of a claim, which returns only the first of each chunk."""
+    return [job for first in claimed for job in first._chunk or (first,)]
 
 
 def as_chunk(jobs: Sequence[ClaimedJob]) -> ClaimedJob:

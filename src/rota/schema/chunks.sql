@@ -4,9 +4,9 @@
 -- The jobs of a chunk have one tenant and one chunk_max. The jobs without a chunk_max of one tenant are a *group*,
 -- which is *ripe* once it need not wait for more jobs. Jobs with a chunk_max are being split, and never wait.
 
--- Leases up to `free` chunks. claim_chunks.sql describes the parameters and the rows. In `waiting`, `line` and `whose`,
+-- Leases up to `free` + `prefetch` chunks. claim_chunks.sql describes the parameters and the rows. In `waiting`, `line` and `whose`,
 -- the tenant '' stands for none. A claim that finds only unripe groups writes nothing.
-CREATE FUNCTION :"schema".claim_chunks(of_kind text, free integer, size integer, wait_s double precision,
+CREATE FUNCTION :"schema".claim_chunks(of_kind text, free integer, prefetch integer, size integer, wait_s double precision,
     lease_s double precision, kind_tries integer, lowest integer, fleet_limit integer, tenant_limit integer,
     by_turns boolean, turn_after text, rate_calls integer, rate_s double precision, holder text, at timestamptz,
     cursor_priorities integer[], cursor_times timestamptz[], cursor_ids uuid[], queues text[], guests text[], program text)
@@ -28,7 +28,7 @@ DECLARE
     aliased       record;
     by_tenant     jsonb := '{}';
     generation    bigint;
-    room          bigint := free;       -- how many more chunks may start
+    room          bigint := free + prefetch;  -- how many more chunks may start
     tour          integer := 1;         -- 1: the tenants after the last turn, 2: none, 3: those up to it, 4: done
     listed_to     text := coalesce(turn_after, '');
     stride        integer;
@@ -50,6 +50,7 @@ DECLARE
     refused       uuid[] := '{}';       -- by a trigger
     chunk         uuid;
     chunk_bytes   bigint;
+    needs_slot    boolean;
     leased        bigint;
     total_calls   bigint := 0;
     total_jobs    bigint := 0;
@@ -171,8 +172,8 @@ BEGIN
         locks := true;
 
         SELECT array_agg(member.address) FILTER (WHERE member.bytes_before < 33554432 - total_bytes),
-               sum(member.bytes), :ripens_at(member)
-        INTO addresses, chunk_bytes, ripens_at
+               sum(member.bytes), :ripens_at(member), count(*) < size OR bool_or(member.needs_slot)
+        INTO addresses, chunk_bytes, ripens_at, needs_slot
         FROM (SELECT locked.*, sum(locked.bytes) OVER (ROWS UNBOUNDED PRECEDING) - locked.bytes AS bytes_before
               FROM (SELECT locked.*
                     FROM (:chunk_candidates(whose, -2147483648, reach)) AS due CROSS JOIN LATERAL (:lock_candidate(due)) AS locked
@@ -185,10 +186,13 @@ BEGIN
             CONTINUE;
         END IF;
 
+        EXIT WHEN total_calls >= free AND (needs_slot OR total_bytes + chunk_bytes > 1048576);
+
         chunk := gen_random_uuid();
         RETURN QUERY
         UPDATE :"schema".open_jobs AS j
-        SET :lease_terms(holder, clock, lease_s), heartbeat_at = clock, tries = j.tries + 1,
+        SET :lease_terms(holder, clock, lease_s), tries = j.tries + 1,
+            heartbeat_at = CASE WHEN total_calls < free THEN clock ELSE clock - interval '1 microsecond' END,
             max_tries = coalesce(j.max_tries, kind_tries), counted = counts, lease_generation = generation,
             chunk_id = chunk, chunk_size = cardinality(addresses)
         WHERE j.ctid = ANY (addresses)

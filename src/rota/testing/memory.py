@@ -30,7 +30,7 @@ from rota.queue.arguments.validation import checked_option
 from rota.queue.declarations.registry import kind_of
 from rota.queue.failures import from_message
 from rota.queue.history.tries import Try
-from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, RetryOutcome, State
+from rota.queue.job import ClaimedJob, Enqueued, Finish, JobRow, NewJob, Release, RetryOutcome, State, with_chunks
 from rota.queue.memory.store import MemoryStore
 from rota.queue.new_job import job_id_of, with_tenant
 from rota.queue.payloads.codec import encode
@@ -385,7 +385,7 @@ class Memory:
 
     def _check_runs(self, job: ClaimedJob, claims: int, runs_max: int) -> None:
         if claims >= runs_max:
-            self._store.release([Release(one.lease) for one in job._chunk or (job,)])
+            self._store.release([Release(one.lease) for one in with_chunks([job])])
             raise AssertionError(
                 f"{runs_max:,} jobs ran, and one of task {job.kind!r} is still due. A task may be requeueing its "
                 "job forever without a delay. If this many runs are expected, raise runs_max."
@@ -431,7 +431,7 @@ class Memory:
 
     def _stored_host(self, job: ClaimedJob, hooks: MemoryHooks) -> MemoryHost:
         """Returns the host of a job in this queue. A call of a chunk task must stop once all its jobs are cancelled."""
-        handler, leases = handler_for(job, self._app._handlers[job.kind]), [one.lease for one in job._chunk or (job,)]
+        handler, leases = handler_for(job, self._app._handlers[job.kind]), [one.lease for one in with_chunks([job])]
 
         def cancel_asked() -> bool:
             rows = map(self._store.rows.leased, leases)

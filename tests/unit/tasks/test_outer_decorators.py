@@ -63,7 +63,7 @@ def app_of(source, monkeypatch):
 
 
 def test_each_way_to_declare_a_task_is_listed():
-    assert {name for name in vars(TaskDecorators) if not name.startswith("_")} == DECLARATIONS.keys()
+    assert {name for name in vars(TaskDecorators) if not name.startswith("_")} == {*DECLARATIONS, "chunk_task"}
 
 
 @pytest.mark.parametrize("above", ABOVE)
@@ -73,6 +73,12 @@ def test_each_way_to_declare_a_task_is_listed():
 def test_a_decorator_above_rotas_is_refused(above, rotas, monkeypatch):
     app = app_of(f"{above}\n{rotas}\ndef report(): ...", monkeypatch)
     with pytest.raises(SettingsError, match=r"'report' would skip the decorator above it, on nightly\.report\."):
+        app.worker()
+
+
+def test_a_decorator_above_a_chunk_task_is_refused(monkeypatch):
+    app = app_of("@lock\n@app.chunk_task\ndef report(items: list[int]): ...", monkeypatch)
+    with pytest.raises(SettingsError, match="'report' would skip the decorator above it"):
         app.worker()
 
 

@@ -107,9 +107,13 @@
 
 -- Whether the job o of the request k must not be prefetched. A job that was claimed before is among these, so that it
 -- gets at most one uncounted try.
-:needs_slot =
-    (o.lease_epoch > 0 OR o.tries > 0 OR coalesce(o.max_tries, :of_kind($max_tries::integer[], k.number)) < 2
+:needs_slot(kind_tries) =
+    (o.lease_epoch > 0 OR o.tries > 0 OR coalesce(o.max_tries, {kind_tries}) < 2
      OR o.expires_at IS NOT NULL OR o.key_rate_s IS NOT NULL OR o.dedupe_scope IS NOT DISTINCT FROM 'queued')
+
+-- The max_tries of the request k.
+:requested_tries =
+    :of_kind($max_tries::integer[], k.number)
 
 -- For a table named found: the ids of the jobs to lease for each request k, and the prefetched ones among them.
 :lock_with_prefetch(requests) =
@@ -119,7 +123,7 @@
                coalesce(array_position(array_agg(job.needs_slot OR job.total_bytes > 1048576), true, k.free + 1) - 1,
                         k.free + k.prefetch) AS last
         FROM (SELECT *, sum(locked.bytes) OVER (ROWS UNBOUNDED PRECEDING) AS total_bytes, :fits_claim(locked.bytes) AS fits
-              FROM (:lock_next(k.free + k.prefetch, o.id, :needs_slot AS needs_slot, :payload_bytes AS bytes)) AS locked
+              FROM (:lock_next(k.free + k.prefetch, o.id, :needs_slot(:requested_tries) AS needs_slot, :payload_bytes AS bytes)) AS locked
              ) AS job
         WHERE job.fits
     ) AS next
@@ -209,7 +213,8 @@
 -- Locks one of those jobs, unless it has changed since. The address saves a lookup in the primary key, and stays valid
 -- while the row is locked.
 :lock_candidate(job) =
-    SELECT o.ctid AS address, o.run_after, o.expires_at, :payload_bytes AS bytes FROM :"schema".open_jobs AS o
+    SELECT o.ctid AS address, o.run_after, o.expires_at, :payload_bytes AS bytes, :needs_slot(kind_tries) AS needs_slot
+    FROM :"schema".open_jobs AS o
     WHERE o.ctid = {job}.address AND :unindexed(o.state) = 'queued' AND o.run_after <= clock
       AND o.chunk_max IS NOT DISTINCT FROM {job}.chunk_max AND coalesce(o.tenant, '') = {job}.tenant
       AND :"schema".is_claimable(o, clock, queues, guests, paused_queues)

@@ -144,8 +144,13 @@ class MemoryLeases:
             chunks = in_turns(chunks, after=request.after, tenant_limit=limits.tenant, live=tenants)
 
         claimed = []
-        for rows in chunks[: self._capacity(request, live, at)]:
+        for number, rows in enumerate(chunks[: self._capacity(request, live, at) + request.prefetch]):
+            is_prefetched = number >= request.free
+            if is_prefetched and (len(rows) < request.chunking.size or any(_needs_slot(row, request) for row in rows)):
+                break
             jobs = [self._lease(row, request, holder, at) for row in rows]
+            for job in jobs if is_prefetched else ():
+                self._rows.write(self._rows.open[job.id], heartbeat_at=at - PREFETCH_MARK)
             leases = tuple(job.lease for job in jobs)
             self._rows.chunks.update({job.id: leases for job in jobs})
             if limits.limits_concurrency:

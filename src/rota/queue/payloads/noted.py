@@ -125,7 +125,9 @@ def with_its_notes(text: str | None) -> tuple[str | None, str | None]:
     return text, None
 
 
-def decoder(of_type: Any, *, catches_all: bool = False, finds_subclasses: bool = False, is_part: bool = False) -> Decode:
+def decoder(
+    of_type: Any, *, catches_all: bool = False, finds_subclasses: bool = False, is_part: bool = False
+) -> Decode:
     """Returns a function that decodes JSON text and applies its notes, or raises `PayloadError` with the path.
 
     Args:

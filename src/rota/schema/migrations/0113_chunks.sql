@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: d1a1fe80ac
+-- routines: 6a55ac1938
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,

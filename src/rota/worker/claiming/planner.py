@@ -14,7 +14,7 @@ from math import inf
 from operator import attrgetter
 from typing import Final, Literal, assert_never
 
-from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim
+from rota.queue.job import ClaimedJob, ClaimRequest, SharedClaim, with_chunks
 from rota.worker.claiming import events, overtaking
 from rota.worker.claiming.by_task import ByTask
 from rota.worker.claiming.capacity import Slots
@@ -222,7 +222,7 @@ class Planner:
         """Yields the statements of a round. Each is built when the previous one has its reply, at `_sent_at`."""
         slots = self.slots
         if self._claim_failed:
-            yield "disown", Disown([job.id for job in self.prefetcher.jobs()])
+            yield "disown", Disown([job.id for job in with_chunks(self.prefetcher.jobs())])
         competing = frozenset[str]()
         if len(slots.sharing) > 1:
             competing = self._competition.begin_round(now=self._sent_at)

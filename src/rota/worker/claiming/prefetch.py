@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import structs
 
 from rota.model.ids import JobId
-from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Release
+from rota.queue.job import ClaimedJob, ClaimRequest, Finish, Release, with_chunks
 from rota.settings import WEBHOOK_KIND
 from rota.worker.claiming.capacity import ALL_LIMITS, Slots, at_least
 from rota.worker.claiming.events import Start
@@ -75,7 +75,7 @@ class Prefetcher:
             self.record_ends(_COMPETING, count, now=now)
             if now - self.slots.line[kind] > WAIT_MAX_S:
                 self._quick.discard(kind)
-            elif not self.slots.running[kind] and self._is_allowed(kind):
+            elif not (self.slots.running[kind] or self.slots.kinds[kind].chunking) and self._is_allowed(kind):
                 self._quick.add(kind)
         pace = self._paces.get(kind)
         if pace is None or now - pace.last_end_at > WAIT_MAX_S:
@@ -90,8 +90,6 @@ class Prefetcher:
 
     def _is_allowed(self, name: str) -> bool:
         kind = self.slots.kinds[name]
-        if kind.chunking:
-            return False
         # A waiting job would take a share of these limits from a job that could run.
         if (
             kind.limits
@@ -242,8 +240,8 @@ class Prefetcher:
         return expired
 
     def remove(self, ids: Collection[JobId]) -> list[ClaimedJob]:
-        """Removes and returns those of these jobs that are prefetched."""
-        removed = [job for job in self.jobs() if job.id in ids]
+        """Removes and returns those of these jobs that are prefetched. A chunk is removed as a whole."""
+        removed = [job for job in self.jobs() if any(one.id in ids for one in with_chunks([job]))]
         self.slots.held.remove(removed)
         return removed
 

@@ -16,7 +16,7 @@ from rota.model.lease import Lease, Loss
 from rota.queue.crashes import INTERRUPTED, NOT_REPEATED
 from rota.queue.failures import Failure
 from rota.queue.history.tries import EndReason, TryEnd
-from rota.queue.job import ClaimedJob, Finish, Release, State
+from rota.queue.job import ClaimedJob, Finish, Release, State, with_chunks
 from rota.queue.monitor.io.recorder import StatsRecorder
 from rota.worker.claiming import prefetch
 from rota.worker.claiming.events import Ended
@@ -129,7 +129,7 @@ class PendingCompletions:
         return []
 
     def _give_back_prefetched(self, jobs: list[ClaimedJob]) -> None:
-        batch = {job.lease: (job.kind, prefetch.give_back(job)) for job in jobs}
+        batch = {job.lease: (job.kind, prefetch.give_back(job)) for job in with_chunks(jobs)}
         self._in_flight.update(batch)
         self._completer.add([write for _, write in batch.values()])
 

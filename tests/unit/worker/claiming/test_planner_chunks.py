@@ -4,9 +4,23 @@ import pytest
 from msgspec import structs
 
 from rota.queue.declarations.kind_settings import KindSettings
-from rota.queue.job import NewJob, as_chunk
+from rota.queue.job import ClaimRequest, NewJob, as_chunk
 from rota.queue.limits import Chunking
-from rota.worker.claiming.events import Admit, ChunkRipens, Claim, Notified, Relay, Replied, TimerFired, Written
+from rota.queue.pause import NOTHING_PAUSED
+from rota.worker.claiming.events import (
+    Admit,
+    ChunkRipens,
+    Claim,
+    Disown,
+    Failed,
+    GiveBack,
+    Notified,
+    Polled,
+    Relay,
+    Replied,
+    TimerFired,
+    Written,
+)
 from rota.worker.claiming.offers import STANDBY_S
 from tests.unit.worker.claiming.test_planner import Worker, types
 
@@ -73,8 +87,23 @@ def test_every_job_of_a_chunk_counts_for_keys_and_for_muting():
     assert planner.handle(Written(["a"]), 0.0) == [Admit(urgent=True)]
 
 
-def test_chunks_are_not_prefetched():
-    prefetcher = resting().planner.prefetcher
-    for step in range(300):
-        prefetcher.record_ends("a", 1, now=step / 10_000)
-    assert not prefetcher.is_short("a", now=0.03)
+def prefetching():
+    """Returns a planner that has a prefetched chunk, with its two jobs."""
+    worker = resting(limit=1)
+    worker.add("a", [0])
+    worker.after(Notified(["a"]))
+    worker.store.enqueue_many([NewJob("a")] * 2)
+    jobs = worker.store.claim([ClaimRequest("a", 2, 60, 3)], holder="here")
+    worker.planner.slots.held.add_prefetched("a", [as_chunk(jobs)], sent_at=0.0, now=0.0)
+    return worker.planner, jobs
+
+
+def test_prefetched_chunk_goes_back_if_any_of_its_jobs_is_cancelled():
+    planner, jobs = prefetching()
+    assert planner.handle(Polled(NOTHING_PAUSED, [jobs[1].id]), 0.0) == [GiveBack([as_chunk(jobs)])]
+
+
+def test_failed_claim_disowns_no_job_of_a_prefetched_chunk():
+    planner, jobs = prefetching()
+    planner.handle(Failed(), 0.0)
+    assert planner.next(0.0) == Disown([job.id for job in jobs])

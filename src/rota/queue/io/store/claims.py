@@ -99,6 +99,7 @@ class Claims(StorePart):
 
         A chunk has the next job and the following ones of the same tenant and `chunk_max`. If it is not full, it waits
         until its oldest job has been due for `wait_s`, unless it has a `chunk_max` or a job with a near deadline.
+        Only a full chunk is prefetched, and only if each of its jobs could be.
         With `queue`, it takes only the jobs of that one of the worker's queues.
         """
         assert request.chunking is not None, f"{request.kind} is not a chunk task"
@@ -113,6 +114,7 @@ class Claims(StorePart):
             "claim_chunks.sql",
             kind=request.kind,
             free=request.free,
+            prefetch=request.prefetch,
             size=request.chunking.size,
             wait_s=request.chunking.wait_s,
             lease_s=request.lease_s,

@@ -92,7 +92,7 @@ class ChunkClaimer:
         stages = [(cursor.priority + 1, None)] if cursor.priority < PRIORITY_MAX else []
         jobs: list[ClaimedJob] = []
         for lowest, turn in [*stages, *((cursor.priority, turn) for turn in cursor.turns), (PRIORITY_MIN, None)]:
-            rest = at_least(structs.replace(request, free=request.free - len(jobs)), lowest)
+            rest = at_least(structs.replace(request, free=request.free - len(jobs), prefetch=0), lowest)
             marks = [] if turn is None else [ClaimCursor(request.kind, lowest, turn.run_after, turn.job_id, turn.age_s)]
             reply = await self._store.claim_chunks(rest, holder=self._holder, marks=marks, queue=turn)
             jobs += reply.jobs
@@ -106,9 +106,11 @@ class ChunkClaimer:
         unable = (reply.shares.keys() - {job.kind for job in reply.jobs}) | {one.kind for one in requests}
         rivals = [priority for kind, priority in reply.priorities.items() if kind not in unable]
         for request in requests:
-            if share := reply.shares.get(request.kind):
+            share = reply.shares.get(request.kind, 0)
+            if share or request.prefetch:
                 # As in claim_shared.sql, its further chunks must not overtake the first job of another kind.
-                lowest = max((one for one in rivals if one <= reply.priorities[request.kind]), default=PRIORITY_MIN)
+                first = reply.priorities.get(request.kind, PRIORITY_MAX)
+                lowest = max((one for one in rivals if one <= first), default=PRIORITY_MIN)
                 reply.jobs.extend(await self.take(at_least(structs.replace(request, free=share), lowest)))
         reply.jobs.sort(key=lambda job: -job.priority)
 
@@ -119,4 +121,4 @@ class ChunkClaimer:
 
 def for_places(request: ClaimRequest) -> ClaimRequest:
     """Returns a request that wins places in `Store.claim_shared`, but gets no job."""
-    return structs.replace(request, limits=Limits(fleet=0))
+    return structs.replace(request, limits=Limits(fleet=0), prefetch=0)

@@ -23,7 +23,7 @@ from rota.io.logs.records import enter_job
 from rota.io.postgres import served
 from rota.model.ids import JobId
 from rota.model.lease import Loss
-from rota.queue.job import ClaimedJob, Finish, Outcome, Release
+from rota.queue.job import ClaimedJob, Finish, Outcome, Release, with_chunks
 from rota.queue.outcomes import Fail, Retry
 from rota.worker.children.child_messages import RunEnded
 from rota.worker.chunks.entries import entries_of, is_error
@@ -65,14 +65,14 @@ class ChunkExecutor(Executor):
         claimed = list(claimed)
         duplicates = super().start([job for job in claimed if not job._chunk], sent_at=sent_at, prefetched=prefetched)
         for head in claimed:
-            if head._chunk and not self._start_chunk(head, head._chunk, sent_at=sent_at):
+            if head._chunk and not self._start_chunk(head, head._chunk, sent_at=sent_at, prefetched=prefetched):
                 duplicates.append(head)
         return duplicates
 
-    def _start_chunk(self, head: ClaimedJob, jobs: Sequence[ClaimedJob], *, sent_at: float) -> bool:
+    def _start_chunk(self, head: ClaimedJob, jobs: Sequence[ClaimedJob], *, sent_at: float, prefetched: bool) -> bool:
         """Returns False if no job could start."""
         granted = deque[JobRun]()
-        self._grant(jobs, ItemRun, granted, sent_at, False)
+        self._grant(jobs, ItemRun, granted, sent_at, prefetched)
         if not granted:
             return False
         items = cast("deque[ItemRun]", granted)
@@ -89,7 +89,7 @@ class ChunkExecutor(Executor):
 
     def give_back(self, jobs: Iterable[ClaimedJob], reason: str | None = None) -> None:
         """Gives back jobs, and for the head of a chunk all of its jobs."""
-        super().give_back([one for job in jobs for one in job._chunk or (job,)], reason)
+        super().give_back(with_chunks(jobs), reason)
 
     def request_yields(self, asked: set[JobId]) -> None:
         """Also passes the requests for the heads of chunks to their calls."""
@@ -279,10 +279,13 @@ class ChunkExecutor(Executor):
             call.timeout = TryTimeout(time_limit_of(call.job, kind))
             if kind.quiet_s:
                 quiet_s = kind.stall_s + call.timeout.limit.timeout_s
-        is_late = call.held.deadline - lease_clock() < transitions.RENEW_SHARE * call.held.lease_s
+        now = lease_clock()
+        is_late = call.held.deadline - now < transitions.RENEW_SHARE * call.held.lease_s
         with self._leases.lock:
             for item in call.items:
                 item.started, item.held.quiet_s, item.held.quiet_until = True, quiet_s, None
+                if item.held.prefetched:
+                    item.held.report_start(now=now)
         if is_late or chunk.has_called:
             call.progressed(None)
 
