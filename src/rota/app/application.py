@@ -897,7 +897,7 @@ class App(Declarations):
         else:
             backend = self._backend
         answer = (await (await backend.asked()).results([duplicate.id])).get(duplicate.id)
-        if answer is not None and (problem := other_task_problem(duplicate, answer.kind)):
+        if answer is not None and (problem := other_task_problem(duplicate, answer.kind, self._registry.task_of)):
             raise EnqueueError(problem)
 
     async def _check_wait(self, job_id: JobId) -> None:
@@ -972,7 +972,7 @@ class App(Declarations):
     def _status_of(self, job: UUID | str | Enqueued, row: JobRow, waits: Sequence[Waiting]) -> JobStatus:
         result = self._registry.result_in_status(row)
         if row.state is State.DONE:
-            result = own_result(job, row.kind, result)
+            result = own_result(job, row.kind, result, self._registry.task_of)
         return status_of(row, result=result, waits=waits)
 
     def watch(self, job: UUID | str | Enqueued) -> AsyncIterator[JobStatus]:
@@ -1015,7 +1015,7 @@ class App(Declarations):
         # Retention may have deleted the job, and only some of its steps.
         if not (rows := await (await self._queue_with(job=job_id)).show(job_id)):
             raise not_found(job_id)
-        return [step_status_of(step, job=job, kind=rows[0].kind) for step in steps]
+        return [step_status_of(step, job=job, kind=rows[0].kind, task_of=self._registry.task_of) for step in steps]
 
     @joining.reads
     async def position(self, job: JobId | Enqueued) -> QueuePosition | None:

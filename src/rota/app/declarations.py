@@ -158,6 +158,10 @@ class TaskDecorators:
         self._crons_without_zone.pop(kind, None)
         no_timeout = why_no_timeout(function, isolation=fields["isolation"])
         rules = KindRules(kind, payload_type, fields["max_tries"], at_most_once, no_timeout, declared)
+        if (former := getattr(function, FORMER, None)) is not None:
+            for alias in former.aliases:
+                self._registry.add_alias(former.rules(alias, rules), of=kind)
+            rules = former.rules(kind, rules)
         self._registry.add(function, rules)
         if fields["payload_type"] is not Any:
             with suppress(AttributeError, TypeError):

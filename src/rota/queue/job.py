@@ -269,6 +269,8 @@ class NewJob[ResultT = Any](Struct, frozen=True, gc=False):
     _execution_id: str | None = None
     _baggage: str | None = None
     _payload_notes: str | None = None
+    # The options that come from the task's declaration and not from the enqueue. It is not stored.
+    _declared: tuple[str, ...] | None = None
 
 
 _INSTEAD_OF: Final = {

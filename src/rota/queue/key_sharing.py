@@ -4,15 +4,20 @@
 """
 
 import json
+from collections.abc import Callable
 from typing import Any, Final, NamedTuple, Self
 
 from rota.errors import EnqueueError
 from rota.model.ids import JobId
 from rota.queue.job import Dedupe, Enqueued, FoundJob, NewJob
 from rota.queue.payloads.losses import Unrestored
+from rota.queue.payloads.note import notes_as_sent
 
 KEY_CONSTRAINT: Final = "key_of_tenant"
 """The constraint that the SQL function `refuse_key` names in its error. Its SQLSTATE is that of any invalid option."""
+
+type TaskOf = Callable[[str], str]
+"""Returns the current name of a task, given that or one of its `aliases`."""
 
 
 class KeyInUse(EnqueueError):
@@ -62,9 +67,14 @@ def id_for_tenant(found: FoundJob, key: Dedupe, tenant: str | None) -> JobId:
     return found.id
 
 
-def other_task_problem(added: Enqueued, kind: str) -> str | None:
+def is_one_task(kind: str, other: str, notes: str | None) -> bool:
+    """Returns whether two names belong to one task, as far as the notes of a payload show, like the SQL function."""
+    return kind == other or {kind, other} <= set(notes_as_sent(notes)[0].task_names)
+
+
+def other_task_problem(added: Enqueued, kind: str, task_of: TaskOf = str) -> str | None:
     """Returns why the result of an enqueue's job, which belongs to the task `kind`, is not that of the enqueue."""
-    if added._task is None or added._task == kind:
+    if added._task is None or task_of(added._task) == task_of(kind):
         return None
     return dropped_for_other_task(added._task, added.id, kind)
 
@@ -77,9 +87,9 @@ def dropped_for_other_task(task: str, job_id: JobId | str, kind: str) -> str:
     )
 
 
-def own_result(job: object, kind: str, result: Any) -> Any:
+def own_result(job: object, kind: str, result: Any, task_of: TaskOf = str) -> Any:
     """Returns a result for a status, or a value that raises when it is used if `job` is a duplicate of another task."""
-    if isinstance(job, Enqueued) and (problem := other_task_problem(job, kind)):
+    if isinstance(job, Enqueued) and (problem := other_task_problem(job, kind, task_of)):
         return Unrestored(problem, None, EnqueueError)
     return result
 

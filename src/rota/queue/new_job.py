@@ -211,7 +211,7 @@ def build_job(
     )
     if type(text) is not str:
         job = with_payload(job, text)
-    return job if dedupe is None else with_merge_rules(job, payload_type, payload)
+    return job if dedupe is None else with_key_notes(job, payload_type, payload)
 
 
 def _debounce_delay(wait_s: float, run_after: object, delay_s: object) -> float:
@@ -227,7 +227,7 @@ def _with_declared(
     payload_type = rules.payload_type()
     text = (payload_type or UNDECLARED).encode(payload)
     job = without_payload(rules, declared.for_payload(text), given, trace)
-    return with_merge_rules(with_payload(job, text), payload_type, payload)
+    return with_key_notes(with_payload(job, text), payload_type, payload)
 
 
 def without_payload(
@@ -243,8 +243,10 @@ def without_payload(
         raise EnqueueError(
             f"The options function of task {rules.name!r} returned an unusable option. {error}"
         ) from None
-    # `ctx.spawn` takes 0 for the default, and replaces it. It keeps None, which is stored as 0.
-    return structs.replace(job, priority=None) if "priority" in declared and job.priority == 0 else job
+    if "priority" in declared and job.priority == 0:
+        # `ctx.spawn` takes 0 for the default, and replaces it. It keeps None, which is stored as 0.
+        job = structs.replace(job, priority=None)
+    return structs.replace(job, _declared=tuple(name for name in declared if name not in given))
 
 
 def with_payload(job: NewJob, text: str) -> NewJob:
@@ -264,24 +266,36 @@ def payload_of(job: NewJob | ClaimedJob) -> str:
     return noted(job.payload, job._payload_notes)
 
 
-def with_merge_rules(job: NewJob, payload_type: PayloadType | None, payload: Any) -> NewJob:
-    """Returns the job with the rules that its payload needs if it has a merge key.
+def with_key_notes(job: NewJob, payload_type: PayloadType | None, payload: Any) -> NewJob:
+    """Returns the job with the notes that its unique key needs, if it has one.
 
     Raises:
-        PayloadError: The payload has no list to append to.
+        PayloadError: The job has a merge key, and its payload has no list to append to.
     """
-    if job.dedupe is None or job.dedupe.twin is not OnDuplicate.MERGE:
+    if job.dedupe is None:
         return job
-    rules = (payload_type or UNDECLARED).merge_rules(payload)
+    if job.dedupe.twin is OnDuplicate.MERGE:
+        return _with_merge_rules(job, payload_type or UNDECLARED, payload)
+    if payload_type is None or not payload_type.task_names:
+        return job
+    note = structs.replace(parse_notes(job._payload_notes), task_names=payload_type.task_names)
+    return with_payload(job, noted(job.payload, note))
+
+
+def _with_merge_rules(job: NewJob, payload_type: PayloadType, payload: Any) -> NewJob:
+    rules = payload_type.merge_rules(payload)
     value = json.decode(job.payload)
     stored = stored_rules(rules, value, kind=job.kind)
     merge_class = merge_class_of(rules, value)
-    if not (stored or merge_class or rules.limits) and has_list(value):
+    if not (stored or merge_class or rules.limits or payload_type.has_upgrade) and has_list(value):
         return job
     note = parse_notes(job._payload_notes)
     # A payload that has passed through JSON, as in a middleware, has only its notes to show its class.
     note = structs.replace(note, merge_rules=stored, merge_class=merge_class or note.merge_class)
     note.merge_limits = rules.limits
+    if payload_type.has_upgrade:
+        # A mix of former and current arguments could not be converted, so only those of one version merge.
+        note.merge_class = (note.merge_class or "").removesuffix(payload_type.version) + payload_type.version
     return with_payload(job, noted(job.payload, note))
 
 
@@ -300,6 +314,7 @@ def values_of(job: NewJob) -> dict[str, Any]:
     """Returns what a job sets besides its payload, by the names of the SQL type `new_job` and of the columns."""
     values = {name: value for name, value in zip(_FIELDS, structs.astuple(job), strict=False) if value is not None}
     del values["payload"]
+    values.pop("declared", None)
     if job._payload_notes is not None:
         values["needs"] = values.pop("payload_notes")  # see notes_of in io/postgres/fragments.sql
     if not job.after:

@@ -263,6 +263,35 @@ def define(
     )
 
 
+def as_run(job: NewJob, name: str, *, tenant: str | None, default_tenant: str | None) -> NewJob:
+    """Returns a job without the key and the start time that its task declares, because a schedule has its own.
+
+    Args:
+        name: The name of the schedule.
+        tenant: The tenant that the caller has named, which overrides a declared one.
+        default_tenant: The tenant in which the other calls look for a schedule if they name none.
+
+    Raises:
+        EnqueueError: A declared tenant would hide the schedule from those calls.
+    """
+    declared = job._declared or ()
+    if job.dedupe is not None and "dedupe" in declared:
+        job = structs.replace(job, dedupe=None, delay_s=job.delay_s if job.dedupe.wait_s is None else None)
+    if "run_after" in declared or "delay_s" in declared:
+        job = structs.replace(job, run_after=None, delay_s=None)
+    if "tenant" not in declared:
+        return job
+    if tenant is not None:
+        return structs.replace(job, tenant=tenant)
+    if (job.tenant or None) != (default_tenant or None):
+        argument = f"tenant={job.tenant!r} (or --tenant)" if job.tenant else "tenant=rota.NO_TENANT"
+        raise EnqueueError(
+            f"Task {job.kind!r} declares the tenant of this job, but a tenant also identifies the schedule {name!r}. "
+            f"Pass {argument} to this and the other calls for that schedule."
+        )
+    return job
+
+
 def checked_name(name: Any) -> str:
     """Returns the name of a schedule. Raises `EnqueueError` if it is invalid."""
     if not isinstance(name, str) or not _NAME.fullmatch(name):

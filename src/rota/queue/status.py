@@ -8,7 +8,7 @@ import msgspec
 
 from rota.model.ids import JobId
 from rota.queue.job import ENDED, JobRow, State
-from rota.queue.key_sharing import own_result
+from rota.queue.key_sharing import TaskOf, own_result
 from rota.queue.monitor.waits import Waiting, awaited_key, describe_waits, due_at
 from rota.queue.payloads.codec import readable
 from rota.queue.record import Record
@@ -96,7 +96,7 @@ class StepStatus(Record, frozen=True):
     abandoned: bool = False
 
 
-def step_status_of(step: Step, *, job: object = None, kind: str = "") -> StepStatus:
+def step_status_of(step: Step, *, job: object = None, kind: str = "", task_of: TaskOf = str) -> StepStatus:
     """Builds a status from a stored step of the task `kind`. `job` is the value by which the caller names its job."""
     is_timed = step.state is StepState.WAITING and step.type is not StepType.JOIN and step.due_at != NEVER
     return StepStatus(
@@ -104,7 +104,7 @@ def step_status_of(step: Step, *, job: object = None, kind: str = "") -> StepSta
         type=step.type,
         state=step.state,
         number=step.number,
-        result=None if step.result is None else own_result(job, kind, readable(step.result)),
+        result=None if step.result is None else own_result(job, kind, readable(step.result), task_of),
         tries=step.tries,
         error=None if step.state is StepState.DONE else step.error,
         started_at=step.started_at,

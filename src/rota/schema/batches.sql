@@ -31,7 +31,8 @@ BEGIN
     UPDATE :"schema".open_jobs AS o SET tenant = NULL, trace = :"schema".shared_trace(o.trace, NULL)
     FROM :"schema".dependencies AS d
     WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND NOT d.final
-      AND (d.result <> 'null' AND d.kind = o.kind OR d.error IS NOT NULL AND NOT d.other_tenant)
+      AND (d.result <> 'null' AND :"schema".is_one_task(d.kind, o.kind, o.payload_notes)
+           OR d.error IS NOT NULL AND NOT d.other_tenant)
       AND o.id BETWEEN d.job_id AND d.job_id AND o.tenant IS NOT NULL AND o.tenant IS DISTINCT FROM coalesce(
           (SELECT j.tenant FROM (:job_by_id(jobs, d.awaited_id)) AS j),
           (SELECT k.tenant FROM :"schema".key_outcome(d.awaited_id) AS k));
@@ -45,7 +46,8 @@ BEGIN
                     THEN 'Its duplicate, a job of another tenant, ended as ' || d.state ELSE d.error END AS error
         FROM :"schema".dependencies AS d CROSS JOIN LATERAL (
             -- The success of another task is not its own.
-            SELECT d.state = 'done' AND d.kind <> (SELECT o.kind FROM :"schema".open_jobs AS o WHERE o.id = d.job_id)
+            SELECT d.state = 'done' AND NOT (SELECT :"schema".is_one_task(d.kind, o.kind, o.payload_notes)
+                                             FROM :"schema".open_jobs AS o WHERE o.id = d.job_id)
         ) AS other(is_dropped)
         WHERE d.job_id = ANY (ids) AND d.step = '' AND d.position = 0 AND d.is_placeholder AND d.state IS NOT NULL
     ), ended AS (

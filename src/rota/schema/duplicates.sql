@@ -24,6 +24,28 @@ BEGIN
 END
 $$;
 
+-- Whether two names belong to one task, as far as the notes of a payload show.
+CREATE FUNCTION :"schema".is_one_task(kind text, other text, notes text) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF kind = other THEN
+        RETURN true;
+    END IF;
+    RETURN (nullif(split_part(notes, chr(10), 1), '')::jsonb -> 'task_names' ?& ARRAY[kind, other]) IS TRUE;
+END
+$$;
+
+-- Whether a duplicate may replace the payload of a job that has another name of its task, according to the notes of
+-- either. The job then gets the duplicate's name, which says what the payload means. One that is in the line of an
+-- order key or a limit key keeps its name, because that decides its admission.
+CREATE FUNCTION :"schema".can_rename(job :"schema".open_jobs, duplicate :"schema".new_job) RETURNS boolean
+    LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN duplicate.dedupe_scope <> 'merge' AND job.order_key IS NULL AND job.limit_key IS NULL
+       AND (:"schema".is_one_task(job.kind, duplicate.kind, job.payload_notes)
+            OR :"schema".is_one_task(job.kind, duplicate.kind, :notes_of(duplicate)));
+END
+$$;
+
 -- Whether a queued job meets the conditions of a duplicate of the queued scope. `previous` is the job before the
 -- duplicate in its order key, if that belongs to the same enqueue and so may not be stored yet.
 CREATE FUNCTION :"schema".can_stand_in(job :"schema".open_jobs, duplicate :"schema".new_job, new_id uuid, previous uuid)
@@ -34,7 +56,8 @@ BEGIN
             RETURN false;
         END IF;
     END IF;
-    RETURN CASE WHEN duplicate.dedupe_scope <> 'queued' AND job.kind <> duplicate.kind THEN false
+    RETURN CASE WHEN duplicate.dedupe_scope <> 'queued' AND job.kind <> duplicate.kind
+                 AND NOT :"schema".can_rename(job, duplicate) THEN false
                 WHEN duplicate.dedupe_scope = 'merge' AND job.limit_key <> duplicate.limit_key THEN false
                 WHEN duplicate.order_key IS NULL THEN true
                 WHEN job.order_key IS DISTINCT FROM duplicate.order_key OR job.kind <> duplicate.kind
@@ -404,7 +427,7 @@ BEGIN
                               ELSE job.payload = new_payload END;
         END IF;
         UPDATE :"schema".open_jobs AS j
-        SET payload = new_payload, payload_notes = notes, received_notes = NULL,
+        SET kind = duplicate.kind, payload = new_payload, payload_notes = notes, received_notes = NULL,
             on_duplicate = way, replaced_as = new_id, tries = 0, last_error = NULL,
             progress = CASE WHEN continues THEN j.progress END,
             again_progress = CASE WHEN continues THEN j.again_progress END,
@@ -583,4 +606,4 @@ END
 $$;
 
 GRANT EXECUTE ON FUNCTION :"schema".only_appends, :"schema".is_held_up, :"schema".hold_until_commit,
-    :"schema".awaits_commit, :"schema".raise_priority TO PUBLIC;
+    :"schema".awaits_commit, :"schema".raise_priority, :"schema".is_one_task, :"schema".can_rename TO PUBLIC;

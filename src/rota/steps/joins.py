@@ -6,7 +6,7 @@ from typing import Any
 from rota.errors import JobCancelled, JobEnded, JobFailed, PayloadError, StepError
 from rota.model.ids import JobId
 from rota.queue.job import Enqueued, State
-from rota.queue.key_sharing import other_task_problem
+from rota.queue.key_sharing import TaskOf, other_task_problem
 from rota.queue.steps import Dependency
 from rota.steps.final_errors import FROM_JOIN
 from rota.steps.replay import run_again
@@ -47,11 +47,15 @@ def join_results(
     return results
 
 
-def check_tasks(name: str, jobs: Sequence[Any], outcomes: Sequence[Dependency]) -> None:
+def check_tasks(name: str, jobs: Sequence[Any], outcomes: Sequence[Dependency], task_of: TaskOf = str) -> None:
     """Raises `StepError` if one of the jobs is a duplicate whose key was held by a job of another task."""
     kinds = {outcome.id: outcome.kind for outcome in outcomes}
     for job in jobs:
-        if isinstance(job, Enqueued) and job.id in kinds and (problem := other_task_problem(job, kinds[job.id])):
+        if (
+            isinstance(job, Enqueued)
+            and job.id in kinds
+            and (problem := other_task_problem(job, kinds[job.id], task_of))
+        ):
             raise StepError(f"Step {name!r} cannot join its jobs. {problem}")
 
 

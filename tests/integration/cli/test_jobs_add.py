@@ -74,7 +74,7 @@ def test_the_options_of_a_task_apply_unless_a_flag_overrides_them(rota, psql):
     task = "@app.task(priority=15, options=lambda org: {'tenant': org})\ndef sync(org: str): ..."
     (rota.folder / "crm.py").write_text(f"import rota\napp = rota.App()\n{task}")
     args = ("jobs", "add", "--app", "crm", "sync")
-    schedule = ("schedules", "set", "--app", "crm", "s", "sync", '{"org": "c"}', "--every", "1h")
+    schedule = ("schedules", "set", "--app", "crm", "s", "sync", '{"org": "c"}', "--every", "1h", "--tenant", "c")
     rota.each((*args, '{"org": "a"}'), (*args, '{"org": "b"}', "--priority", "0"), schedule)
     stored = "SELECT tenant, priority FROM rota.open_jobs UNION SELECT tenant, priority FROM rota.schedules ORDER BY 1"
     assert psql(rota.dsn, stored).split() == ["a|15", "b|0", "c|15"]

@@ -47,12 +47,10 @@ async def test_the_options_of_a_task_apply_and_cannot_cross_tenants(app, site):
     assert list(map(tuple, rows)) == [("acme", 15, "wb:acme"), ("b", 15, "wb:b"), ("d", 0, "wb:c")]
 
 
-@pytest.mark.ci
-async def test_a_schedule_that_was_stored_without_the_key_of_its_task_can_be_edited(app, site):
+async def test_a_schedule_does_not_take_the_key_that_its_task_declares(app, site):
     client = await site.client("admin")
     fields = {"name": "s", "tenant": "acme", "kind": "write_back", "payload": {"org": "acme"}, "every_s": 90}
-    assert "cannot keep the option dedupe" in (await client.post("/api/schedules", json=fields)).text
-    await app.schedules.set("s", app.new("write_back", {"org": "acme"}, dedupe=None), every_s=60)
+    assert (await client.post("/api/schedules", json=fields | {"every_s": 60})).status_code == 200
     edited = await client.post("/api/schedules", json=fields | {"replace": True})
     assert edited.status_code == 200, edited.text
     assert [(one.every_s, one.priority) for one in await app.schedules.list()] == [(90, 15)]

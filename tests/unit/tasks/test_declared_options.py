@@ -1,11 +1,14 @@
 """A task's `priority` and `options` apply in each way to enqueue it."""
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
 import rota
 from rota import testing
 from rota.cli.queue.job_builder import JobBuilder, JobFields
 
+LONG_AGO = datetime(2020, 1, 1, tzinfo=UTC)
 DECLARED = (15, "acme", "wb:acme:7")
 ARGUMENTS = {"org": "acme", "item": 7}
 
@@ -131,12 +134,44 @@ async def test_a_test_queue_runs_a_task_with_them(app, task):
 
 async def test_a_key_is_not_dropped_where_it_cannot_be_kept(app, task):
     with testing.in_memory(app):
-        with pytest.raises(rota.EnqueueError, match=r"using\(dedupe=None\)"):
-            await app.schedules.set("s", task.new("acme", 7), every_s=60)
+        with pytest.raises(rota.EnqueueError, match="cannot keep the option dedupe"):
+            await app.schedules.set("s", task.using(dedupe=rota.open_key("k"), tenant="a").new("acme", 7), every_s=60)
         with pytest.raises(rota.EnqueueError, match=r"using\(dedupe=None\)"):
             await app.enqueue_batch([app.new("other")], then=(task, ARGUMENTS))
-        schedule = await app.schedules.set("s", task.using(dedupe=None).new("acme", 7), every_s=60)
-        assert (schedule.priority, schedule.tenant) == (15, "acme")
+
+
+@pytest.mark.parametrize(
+    "declared", [{"dedupe": rota.merge_key("k")}, {"dedupe": rota.debounce_key("k", wait_s=5)}, {"delay_s": 5}]
+)
+def test_a_stored_schedule_has_its_own_key_and_timing(app, declared):
+    task = app.task(lambda ids: None, name="digest", priority=15, options=lambda: declared)
+    with testing.in_memory(app) as queue:
+        assert app.sync.schedules.set("s", task.new([1]), every_s=60).priority == 15
+        app.sync.schedules.run("s")
+        assert job_of(queue, task).dedupe_key == "schedule:0::s"
+
+
+def test_a_declared_tenant_does_not_hide_a_stored_schedule(app, task):
+    with testing.in_memory(app):
+        for job in ((task.new("acme", 7),), (task, ARGUMENTS)):
+            with pytest.raises(rota.EnqueueError, match="Pass tenant='acme'"):
+                app.sync.schedules.set("s", *job, every_s=60)
+        for tenant in ("acme", "other", rota.NO_TENANT):
+            stored = app.sync.schedules.set("s", task.new("acme", 7), tenant=tenant, every_s=60)
+            assert app.sync.schedules.get("s", tenant=tenant) == stored
+
+
+@pytest.mark.parametrize("start", [{"delay_s": 0}, {"run_after": timedelta(0)}, {"run_after": LONG_AGO}])
+@pytest.mark.parametrize("is_duplicate", [False, True])
+def test_a_start_time_overrides_the_wait_of_a_declared_debounce_key(app, start, is_duplicate):
+    task = app.task(lambda n: n, name="save", options=lambda: {"dedupe": rota.debounce_key("k", wait_s=500)})
+    with testing.in_memory(app) as queue:
+        if is_duplicate:
+            task.enqueue(1)
+        task.using(**start).enqueue(2)
+        job = job_of(queue, task)
+        assert job.run_after <= job.created_at
+        assert [ran.result for ran in queue.sync.drain()] == [2]
 
 
 async def test_the_tenant_of_a_stored_schedule_overrides_them(app):

@@ -31,7 +31,7 @@ from rota.queue.admin.start_times import has_times, past_start, why_never_runs
 from rota.queue.arguments.after import checked_after
 from rota.queue.client.io.results import Results
 from rota.queue.io.store import Store
-from rota.queue.job import Enqueued, NewJob, State
+from rota.queue.job import Enqueued, NewJob, OnDuplicate, State
 from rota.queue.payloads.noted import json_values
 lazy from rota.formats.textfiles import TextFileError, read_text
 
@@ -263,12 +263,12 @@ async def _enqueue(
                     advance(len(chunk))
         if wait:
             for answer in () if added[0].created else (await store.results([added[0].id])).values():
-                if answer.kind != jobs[0].kind:
+                if app._registry.task_of(answer.kind) != app._registry.task_of(jobs[0].kind):
                     raise EnqueueError(
                         f"Job {added[0].id} of the task {answer.kind} holds this key, so no job was added and there "
                         "is no result to wait for. Put the task's name in the key."
                     )
-            await _print_result(store, added[0], as_json=as_json)
+            await _print_result(store, added[0], jobs[0], as_json=as_json)
             return
         # A job is cancelled at once if one that it runs after has already ended without success.
         may_be_cancelled = len(jobs) == 1 and jobs[0].after and added[0].created
@@ -277,7 +277,7 @@ async def _enqueue(
                 if row.state is State.CANCELLED:
                     terminal.out.print(terminal.plain(f"{row.id} was cancelled: {row.last_error}"), soft_wrap=True)
                     return
-        _report(added, as_json=as_json)
+        _report(added, jobs, as_json=as_json)
 
 
 async def _check_kinds(store: Store, jobs: Sequence[NewJob], *, as_json: bool) -> None:
@@ -309,10 +309,10 @@ async def _check_times(store: Store, jobs: Sequence[NewJob], *, as_json: bool) -
         warn(warning, as_json=as_json)
 
 
-async def _print_result(store: Store, job: Enqueued, *, as_json: bool) -> None:
+async def _print_result(store: Store, job: Enqueued, sent: NewJob, *, as_json: bool) -> None:
     """Waits for a job to end, and prints its result."""
     if not as_json:
-        sys.stderr.write(f"{_describe(job)}. Waiting for its result; Ctrl-C does not cancel it.\n")
+        sys.stderr.write(f"{_describe(job, sent)}. Waiting for its result; Ctrl-C does not cancel it.\n")
     # `app.result` would convert the stored JSON to the task's return type.
     results = Results(store.results, lambda _, text: json_values(text))
     try:
@@ -325,22 +325,34 @@ async def _print_result(store: Store, job: Enqueued, *, as_json: bool) -> None:
         terminal.print_json(result)
 
 
-def _report(added: Sequence[Enqueued], *, as_json: bool) -> None:
+def _report(added: Sequence[Enqueued], jobs: Sequence[NewJob], *, as_json: bool) -> None:
     if as_json:
         terminal.print_json([_as_json(one) for one in added])
     elif len(added) == 1:
-        terminal.write(f"{_describe(added[0])}\n")
+        terminal.write(f"{_describe(added[0], jobs[0])}\n")
     else:
-        held = sum(not one.created for one in added)
-        line = f"{len(added) - held:,} queued"
-        if held:
-            line += f", {held:,} not added because another job holds the key"
+        duplicates = [job for job, one in zip(jobs, added, strict=True) if not one.created]
+        applied = sum(_effect(job) is not None for job in duplicates)
+        line = f"{len(added) - len(duplicates):,} queued"
+        if applied:
+            line += f", {applied:,} applied to the payload of the job that holds the key"
+        if dropped := len(duplicates) - applied:
+            line += f", {dropped:,} not added because another job holds the key"
         terminal.write(f"{line}\n")
 
 
-def _describe(job: Enqueued) -> str:
+def _effect(duplicate: NewJob) -> str | None:
+    """Returns what a duplicate has done to the payload of its key's job, or None if it was dropped."""
+    if duplicate.dedupe is None or duplicate.dedupe.twin is OnDuplicate.KEEP:
+        return None
+    return "merged with this one" if duplicate.dedupe.twin is OnDuplicate.MERGE else "replaced"
+
+
+def _describe(job: Enqueued, sent: NewJob) -> str:
     if job.created:
         return f"{job.id} is queued"
+    if effect := _effect(sent):
+        return f"{job.id} holds this key, and its payload was {effect}"
     return f"{job.id} holds this key, so no job was added"
 
 

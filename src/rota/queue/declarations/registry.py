@@ -35,6 +35,8 @@ class Registry:
 
     def __init__(self) -> None:
         self._rules: dict[object, KindRules] = {}
+        self._aliases: dict[str, KindRules] = {}
+        self._task_of_alias: dict[str, str] = {}
         self.result_decoders: dict[str, Callable[[str], Any]] = {}
         self.check_tenant: Callable[[str], None] = lambda _tenant: None
         self.app_of: Callable[[str], Any] = _no_app
@@ -46,6 +48,15 @@ class Registry:
         self._rules[rules.name] = self._rules[function] = rules
         self.fingerprint += zlib.crc32(f"{rules.name} {getattr(function, '__name__', '')}".encode())
         self.mark(function, rules.name)
+
+    def add_alias(self, rules: KindRules, *, of: str) -> None:
+        """Registers a former name of a task."""
+        self._aliases[rules.name] = rules
+        self._task_of_alias[rules.name] = of
+
+    def task_of(self, kind: str) -> str:
+        """Returns the current name of the task that runs the jobs of a kind."""
+        return self._task_of_alias.get(kind, kind)
 
     def mark(self, function: Callable[..., Any], name: str) -> None:
         """Makes a function stand for a kind. So does a wrapper that copies its attributes."""
@@ -73,7 +84,7 @@ class Registry:
             EnqueueError: The function is not a handler, or it is unclear which kind it stands for.
         """
         if isinstance(kind, str):
-            return self._rules.get(kind) or KindRules(kind)
+            return self._rules.get(kind) or self._aliases.get(kind) or KindRules(kind)
         if rules := self.find(kind):
             return rules
         others = {each.registry: each.rules for each in reversed(_registrations(kind)) if any_app}
@@ -89,7 +100,7 @@ class Registry:
         """Converts the first argument of an enqueue to that of `build_job`. Raises the errors of `rules_of`."""
         # A bulk enqueue calls this for each job, so the usual targets take no further call.
         if type(target) is str:
-            return self._rules.get(target) or KindRules(target)
+            return self._rules.get(target) or self._aliases.get(target) or KindRules(target)
         if type(target) is FunctionType and (rules := self._rules.get(target)):
             return rules
         if isinstance(target, NewJob):
@@ -115,7 +126,7 @@ class Registry:
             rules = self.rules_of(task, any_app=True)
             if rules.name in self._foreign:
                 found[rules.name] = self._foreign[rules.name]()
-            elif (payload_type := rules.payload_type()) is not None:
+            elif rules.name not in self._aliases and (payload_type := rules.payload_type()) is not None:
                 found[rules.name] = payload_type.signature
         return found
 

@@ -24,7 +24,9 @@ STATEMENT_CHARS_MAX: Final = 64 * 1024 * 1024
 """The most text of new jobs in one statement. As jsonb, it can take eight times as much, of PostgreSQL's 1 GB."""
 STATES: Final = {state.value: state for state in State}
 _SCOPES: Final = {None: None} | {scope.value: scope for scope in Scope}
-_AFTER_TIMEOUT: Final = slice(NewJob.__struct_fields__.index("timeout_s") + 1, None)
+_AFTER_TIMEOUT: Final = slice(
+    NewJob.__struct_fields__.index("timeout_s") + 1, NewJob.__struct_fields__.index("_declared")
+)
 _UNSET: Final = structs.astuple(NewJob(""))[_AFTER_TIMEOUT]
 _NO_FAILURES: Final = frozendict(error_classes=None, causes=None, tracebacks=None)
 _NO_RERUNS: Final = frozendict(progress_steps=None, progress_after=None, failed_steps=None, undo_jobs=None)

@@ -16,7 +16,7 @@ from rota.model.ids import JobId
 from rota.model.stored_options import OPTIONS
 from rota.queue.arguments.metadata import shared_trace
 from rota.queue.job import Dedupe, Finish, JobRow, NewJob, OnDuplicate, Outcome, Scope, State
-from rota.queue.key_sharing import KeyUser
+from rota.queue.key_sharing import KeyUser, is_one_task
 from rota.queue.memory.dependencies import MemoryDependencies
 from rota.queue.memory.rows import REPLACING, MemoryRows, after
 from rota.queue.new_job import values_of
@@ -45,7 +45,7 @@ class MemoryDuplicates:
         values = values_of(job)
         if not self._dependencies.runs_after(row.id, job):
             return False
-        if way is not OnDuplicate.KEEP and row.kind != job.kind:
+        if way is not OnDuplicate.KEEP and row.kind != job.kind and not _can_rename(row, job, way):
             return False
         new_limit_key = values.get("limit_key", row.limit_key)
         if way is OnDuplicate.MERGE and row.limit_key not in (None, new_limit_key):
@@ -190,6 +190,7 @@ class MemoryDuplicates:
         self._rows.received_notes.pop(row.id, None)
         return self._rows.write(
             row,
+            kind=job.kind,
             payload=payload,
             _payload_notes=notes,
             run_after=self._dependencies.reschedule(row.id, run_after),
@@ -260,6 +261,13 @@ def _newer_columns(job: NewJob) -> dict[str, Any]:
             for column in option.columns:
                 columns[column.name] = values.get(column.name)
     return columns
+
+
+def _can_rename(row: JobRow, job: NewJob, way: OnDuplicate) -> bool:
+    """Returns whether a duplicate replaces a job that has another name of its task, like the SQL function."""
+    if way is OnDuplicate.MERGE or row.order_key is not None or row.limit_key is not None:
+        return False
+    return any(is_one_task(row.kind, job.kind, one._payload_notes) for one in (row, job))
 
 
 def _can_merge(row: JobRow | NewJob, job: NewJob) -> bool:

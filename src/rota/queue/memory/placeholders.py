@@ -8,6 +8,7 @@ from rota.model.ids import JobId
 from rota.queue.arguments.metadata import shared_trace
 from rota.queue.conditions import Conditions
 from rota.queue.job import JobRow, NewJob, State
+from rota.queue.key_sharing import is_one_task
 from rota.queue.memory.rows import MemoryRows
 from rota.queue.steps import Dependency
 
@@ -57,7 +58,7 @@ def end_placeholder(
     rows: MemoryRows, row: JobRow, outcome: Dependency, holders_tenant: str | None, *, due: datetime, at: datetime
 ) -> JobRow:
     """Ends a placeholder with the outcome of its holder, like the SQL function `end_placeholders`."""
-    if outcome.state is State.DONE and outcome.kind != row.kind:
+    if outcome.state is State.DONE and not is_one_task(outcome.kind, row.kind, row._payload_notes):
         reason = "It did not run, because a job of another task held its key"
         return rows.write(row, state=State.CANCELLED, last_error=reason, run_after=due, finished_at=at)
     error = outcome.error

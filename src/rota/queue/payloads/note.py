@@ -55,6 +55,7 @@ class Note(Struct, omit_defaults=True):
         merge_rules: For a payload with a merge key; see `merging`.
         merge_class: Likewise; see `merging.Rules`.
         merge_limits: Likewise.
+        task_names: For a payload with a key that does not merge, all names of its task if that has `aliases`.
     """
 
     order: tuple[str, ...] = field(default=(), name="o")
@@ -83,6 +84,7 @@ class Note(Struct, omit_defaults=True):
     merge_rules: Any = None
     merge_class: str | None = None
     merge_limits: tuple[ListLimit, ...] = ()
+    task_names: tuple[str, ...] = ()
 
     def part(self, key: str | int) -> Note:
         """Returns the note on a key or an index, which may be empty."""

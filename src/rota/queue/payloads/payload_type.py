@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from rota.errors import PayloadError
 from rota.queue.failures import JobFailure
 from rota.queue.payloads import annotations, classes, merging, records
-from rota.queue.payloads.note import Note
+from rota.queue.payloads.note import Note, checksum_of
 from rota.queue.payloads.noted import ReceivedJson, decoder, note_of, noted, with_its_notes
 from rota.queue.payloads.plans import ANY, plan_of
 from rota.queue.payloads.scalars import are_equal
@@ -31,9 +31,16 @@ FAILURE_MARKS: Final = frozenset({"job_id", "fingerprint", "failed_at"})
 class PayloadType:
     """Encodes and checks values for the type that a handler takes.
 
+    Attributes:
+        task_names: The name and the `aliases` of its task, if that has any.
+        has_upgrade: Whether stored payloads may have another form, which the task's `upgrade` converts.
+
     Raises:
         TypeError: JSON cannot be decoded into that type.
     """
+
+    task_names: tuple[str, ...] = ()
+    has_upgrade = False
 
     def __init__(self, annotation: Any) -> None:
         self.annotation = annotation
@@ -68,6 +75,11 @@ class PayloadType:
     def signature(self) -> Signature:
         """What a filter must know about the payload."""
         return signature_of_payload(self.plan)
+
+    @functools.cached_property
+    def version(self) -> str:
+        """A checksum of the names and types in the payload, which is the same in each process."""
+        return f"@{checksum_of(msgspec.to_builtins(self.signature.root))}"
 
     def check_text(self, text: str) -> None:
         """Raises `PayloadError` unless JSON text that an operator has entered arrives whole."""

@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: 6a55ac1938
+-- routines: c078f4b3f6
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,

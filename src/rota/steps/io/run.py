@@ -536,7 +536,7 @@ class StepRun:
             return self.services.decode_result(outcome.kind, text)
 
         def results(text: ReceivedJson) -> list[Any]:
-            check_tasks(name, jobs, outcomes)
+            check_tasks(name, jobs, outcomes, self.services.task_of)
             return join_results(name, ids, outcomes, check=bool(check), decode=partial(decode, text))
 
         reception = Reception(results)

@@ -108,6 +108,10 @@ class StepServices(Protocol):
         """Logs a failed try."""
         ...
 
+    def task_of(self, kind: str) -> str:
+        """Returns the current name of the task that runs the jobs of a kind."""
+        ...
+
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes the result of another job."""
         ...

@@ -24,6 +24,7 @@ from rota.queue.schedules import (
     RunSchedule,
     Schedule,
     ScheduleRequest,
+    as_run,
     checked_name,
     define,
     describe,
@@ -102,7 +103,7 @@ class Schedules:
             PayloadError: The payload cannot be stored, or does not match the task's type.
             EnqueueError: Another argument is invalid. The other errors of `App.enqueue` apply too.
         """
-        with _template(self._app, job, payload, tenant, options) as built:
+        with _template(self._app, job, payload, tenant, options, name=name) as built:
             request = define(name, built, project_zone=time_zone(), cron=cron, tz=tz, every_s=every_s, paused=paused)
             return (await self._apply(request, conn))[0]
 
@@ -177,7 +178,7 @@ class SyncSchedules:
         **options: Unpack[RunOptions],
     ) -> Schedule:
         """Creates or replaces a schedule. See `Schedules.set`."""
-        with _template(self._app, job, payload, tenant, options) as built:
+        with _template(self._app, job, payload, tenant, options, name=name) as built:
             return self._apply(
                 define(name, built, project_zone=time_zone(), cron=cron, tz=tz, every_s=every_s, paused=paused), conn
             )[0]
@@ -220,7 +221,9 @@ class SyncSchedules:
 
 
 @contextmanager
-def _template(app: _App, target: object, payload: Any, tenant: str | None, options: RunOptions) -> Iterator[NewJob]:
+def _template(
+    app: _App, target: object, payload: Any, tenant: str | None, options: RunOptions, *, name: str
+) -> Iterator[NewJob]:
     """Builds the job that the runs copy, and runs the enqueue middleware around the block that stores it."""
     check_names(options, known=RunOptions, where="schedules.set()", error=EnqueueError)
     # This comes first, because it declares the tasks of a Django project.
@@ -229,7 +232,7 @@ def _template(app: _App, target: object, payload: Any, tenant: str | None, optio
     given: dict[str, Any] = dict(options)
     if tenant is not None and not isinstance(resolved, NewJob):
         given["tenant"] = tenant  # It overrides one that the task declares.
-    job = build_job(resolved, payload, **given)
+    job = as_run(build_job(resolved, payload, **given), name, tenant=tenant, default_tenant=_tenant_of(tenant))
     if tenant is not None and job.tenant not in (None, tenant):
         raise EnqueueError(f"The schedule has tenant={tenant!r}, but its job has {job.tenant!r}. Give only one.")
     if job.kind in handlers:

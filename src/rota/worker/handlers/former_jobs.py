@@ -4,14 +4,19 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final
 
+from msgspec import structs
+
 from rota.errors import SettingsError
+from rota.queue.new_job import KindRules
 from rota.queue.payloads.codec import check_text
 from rota.queue.payloads.noted import Decode
+from rota.queue.payloads.payload_type import UNDECLARED, PayloadType
 from rota.worker.handlers.handler import FORMER, Handler
 from rota.worker.handlers.task_arguments import Arguments
-from rota.worker.handlers.upgrades import Upgrade, as_current, upgrading
+from rota.worker.handlers.upgrades import Upgrade, as_current, upgraded_text, upgrading
 
 NAME_CHARS_MAX: Final = 200
 
@@ -31,9 +36,40 @@ class Former:
             return None
         return upgrading(self.arguments, self.upgrade, is_alias=kind in self.aliases)
 
+    def rules(self, kind: str, of_task: KindRules) -> KindRules:
+        """Returns the rules for an enqueue under one of the task's names. `options` gets the upgraded arguments."""
+        rules = structs.replace(of_task, name=kind)
+        if self.upgrade is None:
+            return rules
+        is_alias = kind in self.aliases
+        if is_alias:
+            payload_type = _FormerPayload(self, kind)
+            rules = structs.replace(rules, payload_type=lambda: payload_type)
+        if rules.declared is None or (compute := rules.declared.compute) is None:
+            return rules
+        convert = partial(upgraded_text, arguments=self.arguments, upgrade=self.upgrade, is_alias=is_alias)
+        declared = structs.replace(rules.declared, compute=lambda text: compute(convert(text)))
+        return structs.replace(rules, declared=declared)
+
     def next_payload(self, kind: str, text: str) -> str:
         """Returns the payload to store for a job that runs again with new arguments, which must not be converted."""
         return as_current(text) if kind in self.aliases else text
+
+
+class _FormerPayload(PayloadType):
+    """The arguments of a former name. They are stored as they are given, and must fit the task after its `upgrade`."""
+
+    def __init__(self, former: Former, alias: str) -> None:
+        super().__init__(Any)
+        self._former = former
+        self._alias = alias
+        self.task_names = former.arguments.task_names
+
+    def encode(self, value: Any) -> str:
+        text = UNDECLARED.encode({} if value is None else value)
+        if decode := self._former.decoder(self._alias):
+            decode(text)
+        return text
 
 
 def checked_former(name: str, arguments: Arguments, *, aliases: Any, upgrade: Any) -> Former:
@@ -52,7 +88,10 @@ def checked_former(name: str, arguments: Arguments, *, aliases: Any, upgrade: An
             f"Task {name!r} has upgrade={upgrade!r}; give a plain function that takes the stored arguments as a dict, "
             "and returns the current ones."
         )
-    return Former(name, tuple(dict.fromkeys(map(str, aliases))), upgrade, arguments)
+    aliases = tuple(dict.fromkeys(map(str, aliases)))
+    arguments.task_names = (name, *aliases) if aliases else ()
+    arguments.has_upgrade = upgrade is not None
+    return Former(name, aliases, upgrade, arguments)
 
 
 def aliases_by_task(functions: Mapping[str, Callable[..., Any]]) -> dict[str, tuple[str, ...]]:

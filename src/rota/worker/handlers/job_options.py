@@ -97,8 +97,8 @@ class TaskOptions(KindOptions, total=False):
     aliases: list[str] | tuple[str, ...]
     """The task's former names, whose jobs it runs too. See docs/guide/tasks.md#changing-a-task."""
     upgrade: Callable[[dict[str, Any]], Mapping[str, Any]] | None
-    """Takes the stored arguments of a job that has a former name or does not fit the parameters, and returns the
-    current ones."""
+    """Takes the stored arguments of a job that has a former name or does not fit the named parameters, and returns
+    the current ones."""
 
 
 class HandlerOptions(KindOptions, total=False):

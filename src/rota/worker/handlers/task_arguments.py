@@ -266,6 +266,17 @@ class Arguments(PayloadType, CustomPayload):
                 named[name] = markers.default_of(field, self._argument(name).plan, text, name)
         return named
 
+    def has_extra(self, text: str) -> bool:
+        """Returns whether `**kwargs` would take a stored argument that has no parameter of its own."""
+        if self._extra is None:
+            return False
+        try:
+            names = split_fields(str(text)).keys()
+        except msgspec.DecodeError:
+            return False
+        added = FAILURE_FIELDS if names >= FAILURE_MARKS else ADDED_FIELDS
+        return bool(names - added - (self._arguments.keys() - {self._extra}))
+
     def _unknown_in(self, stored: Any) -> str | None:
         if not isinstance(stored, dict):
             return None

@@ -3,7 +3,8 @@
 The stored payload never changes, so that an older worker can still run the job, and each run converts the same input.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -21,11 +22,11 @@ type Upgrade = Callable[[dict[str, Any]], Mapping[str, Any]]
 
 
 def upgrading(arguments: Arguments, upgrade: Upgrade, *, is_alias: bool) -> Decode:
-    """Returns a decoder that converts the payloads that do not fit, and with `is_alias` those that do."""
+    """Returns a decoder that converts the payloads that do not fit the named parameters, and with `is_alias` all."""
     decode = arguments.decoder()
 
     def decode_upgraded(text: str) -> Any:
-        if not is_alias or note_of(text).is_current:
+        if _may_be_current(text, arguments, is_alias=is_alias):
             try:
                 return decode(text)
             except PayloadError:
@@ -35,9 +36,23 @@ def upgrading(arguments: Arguments, upgrade: Upgrade, *, is_alias: bool) -> Deco
     return decode_upgraded
 
 
+def upgraded_text(text: str, *, arguments: Arguments, upgrade: Upgrade, is_alias: bool) -> str:
+    """Returns the text that `upgrading` decodes."""
+    if _may_be_current(text, arguments, is_alias=is_alias):
+        with suppress(PayloadError):
+            arguments.decoder()(text)
+            return text
+    return _converted(text, arguments, upgrade)
+
+
+def _may_be_current(text: str, arguments: Arguments, *, is_alias: bool) -> bool:
+    return note_of(text).is_current or not (is_alias or arguments.has_extra(text))
+
+
 def as_current(text: str) -> str:
     """Marks a payload that has the task's current parameters, although its job has a former name."""
-    return noted(text, replace(note_of(text), is_current=True))
+    # With a class of its own, it does not merge with the former arguments of a duplicate.
+    return noted(text, replace(note_of(text), is_current=True, merge_class="@current"))
 
 
 def _converted(text: str, arguments: Arguments, upgrade: Upgrade) -> str:
@@ -48,7 +63,9 @@ def _converted(text: str, arguments: Arguments, upgrade: Upgrade) -> str:
         raise arguments._not_an_object() from None
     given, unchanged = standard_values(text), standard_values(text)
     fields, notes = [], {}
-    for name, value in _call(upgrade, dict(given), kind=arguments._kind).items():
+    returned = _call(upgrade, dict(given), kind=arguments._kind)
+    _check_nothing_lost(text, unchanged, returned, upgrade, kind=arguments._kind)
+    for name, value in returned.items():
         source = next((key for key in (name, *given) if key in given and given[key] is value), None)
         if source is not None and are_equal(value, unchanged[source]):
             part = noted(str(stored[source], "utf-8"), note_of(text).part(source))
@@ -65,6 +82,31 @@ def _converted(text: str, arguments: Arguments, upgrade: Upgrade) -> str:
     received = _ReceivedUpgrade(converted, note)
     received.source = text
     return received
+
+
+def _check_nothing_lost(
+    text: str, stored: Mapping[str, Any], returned: Mapping[str, Any], upgrade: Upgrade, *, kind: str
+) -> None:
+    """Raises `PayloadError` if a payload has an argument under two names, and the upgrade has overwritten one."""
+    removed = stored.keys() - returned.keys()
+    if not removed:
+        return
+
+    def is_same_without(left_out: Set[str], name: str) -> bool:
+        given = {key: value for key, value in standard_values(text).items() if key not in left_out}
+        with suppress(PayloadError, KeyError):
+            return are_equal(_call(upgrade, given, kind=kind)[name], returned[name])
+        return False
+
+    for name, value in stored.items():
+        if name in removed or value in (None, [], {}) or are_equal(value, returned[name]):
+            continue
+        # A conversion depends on the stored value. A replacement depends on the removed arguments instead.
+        if is_same_without({name}, name) and not is_same_without(removed, name):
+            raise PayloadError(
+                f"The upgrade function of task {kind!r} overwrites the stored argument {name[:80]!r} with a former "
+                "one, which this job has too. Combine the two there, or discard the stored one with `del`."
+            )
 
 
 def _call(upgrade: Upgrade, given: dict[str, Any], *, kind: str) -> Mapping[str, Any]:

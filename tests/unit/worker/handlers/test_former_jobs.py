@@ -86,3 +86,45 @@ def test_two_tasks_cannot_run_the_jobs_of_one_name(other, problem):
     app.task(lambda: None, **other)
     with pytest.raises(rota.SettingsError, match=problem):
         app._taken()
+
+
+def test_an_enqueue_under_an_alias_has_the_rules_of_the_task():
+    app = new_app()
+
+    @app.task(
+        aliases=["bill"],
+        upgrade=lambda old: {"org": old["customer"]},
+        priority=9,
+        options=lambda org: {"tenant": org},
+        at_most_once=True,
+    )
+    def charge(org: str): ...
+
+    job = app.new("bill", {"customer": "acme"})
+    assert (job.kind, job.payload, job.priority, job.tenant) == ("bill", '{"customer":"acme"}', 9, "acme")
+    with pytest.raises(rota.EnqueueError, match="at most once"):
+        app.new("bill", {"customer": "acme"}, max_tries=2)
+    with pytest.raises(rota.PayloadError, match="Expected `str`"):
+        app.new("bill", {"customer": 1})
+
+
+def test_a_duplicate_gets_the_result_of_a_job_with_a_former_name():
+    app, key = new_app(), rota.open_key("k")
+
+    @app.task(aliases=["bill"])
+    def charge(cents: int):
+        return rota.current().step_sync("pay", lambda: cents)
+
+    @app.task
+    async def parent():
+        ctx = rota.current()
+        return await ctx.join("all", [await ctx.spawn("one", charge.using(dedupe=key).new(3))])
+
+    with in_memory(app) as queue:
+        waiting = parent.using(priority=1).enqueue()
+        app.sync.enqueue("bill", {"cents": 1}, dedupe=key)
+        duplicate = charge.using(dedupe=key).enqueue(2)
+        queue.sync.drain()
+        assert app.sync.result(duplicate) == app.sync.status(duplicate).result == 1
+        assert app.sync.steps(duplicate)[0].result == 1
+        assert app.sync.result(waiting) == [1]

@@ -122,3 +122,44 @@ def test_a_faulty_upgrade_fails_the_job_without_showing_its_arguments(upgrade, p
     assert ran.state == "failed"
     assert problem in str(ran.error)
     assert "secret" not in str(ran.error)
+
+
+def rename_euros(arguments):
+    if "euros" in arguments:
+        arguments["cents"] = arguments.pop("euros") * 100
+    return arguments
+
+
+def test_an_argument_that_kwargs_would_take_is_converted():
+    app = new_app()
+
+    @app.task(upgrade=rename_euros, options=lambda cents: {"priority": cents})
+    def charge(cents: int = 0, **extra):
+        return [cents, extra]
+
+    jobs = [rota.NewJob("charge", '{"euros": 5, "note": 1}'), charge.new(7, note=2)]
+    assert [ran.result for ran in run(app, *jobs)] == [[7, {"note": 2}], [500, {"note": 1}]]
+    assert charge.new(euros=3).priority == 300
+
+
+def test_a_task_with_kwargs_is_not_converted_for_its_named_parameters():
+    app = new_app()
+    app.task(lambda cents, **extra: cents, name="charge", upgrade=to_cents)
+    assert run(app, rota.NewJob("charge", '{"cents": 5, "batch": {}}'))[0].result == 5
+
+
+@pytest.mark.parametrize(
+    ("upgrade", "result"),
+    [
+        (lambda old: {"new": old["old"]}, None),
+        (lambda old: {"new": old.get("old", []) + old.get("new", [])}, [1, 2]),
+        (lambda old: {"new": [3]}, [3]),
+        (lambda old: {"new": old["new"]}, [2]),
+        (lambda old: old.pop("new") and {"new": old["old"]}, [1]),
+    ],
+)
+def test_a_former_argument_does_not_silently_overwrite_a_current_one(upgrade, result):
+    app = new_app()
+    app.task(lambda new: new, name="work", upgrade=upgrade)
+    (ran,) = run(app, rota.NewJob("work", '{"old": [1], "new": [2]}'))
+    assert (ran.state == "done", ran.result) == (result is not None, result)

@@ -43,6 +43,7 @@ from rota.queue.schedules import (
     ScheduleRequest,
     ScheduleRow,
     SetSchedule,
+    as_run,
     define,
 )
 from rota.settings.django_setting import time_zone
@@ -153,6 +154,7 @@ async def set_schedule(call: Call, params: ScheduleFields) -> StoredSchedule:
         message = f"The task gives this payload the tenant {job.tenant}, which identifies the schedule. Name it."
         raise Problem(400, message, field="tenant")
     try:
+        job = as_run(job, params.name, tenant=tenant or None, default_tenant=None)
         request = define(
             params.name, job, project_zone=time_zone(), cron=params.cron, tz=params.tz, every_s=params.every_s
         )

@@ -57,8 +57,8 @@ def check(options: Mapping[str, Any], *, owner: str) -> None:
     for name in options.keys() & {"role", "queue", "queue_name", "priority", "takes_context"}:
         argument = "queue_name" if name in ("role", "queue") else name
         raise SettingsError(f"{owner} has no option {name!r}. Use @task({argument}=…).")
-    if "options" in options:
-        raise SettingsError(f"{owner} has no option 'options'. Declare the task with Rota's @app.task(options=…).")
+    for name in options.keys() & {"options", "aliases", "upgrade"}:
+        raise SettingsError(f"{owner} has no option {name!r}. Declare the task with Rota's @app.task({name}=…).")
     for name in options.keys() & JobOptions.__annotations__.keys() - KindOptions.__annotations__.keys():
         raise SettingsError(f"{owner} has no option {name!r}. Give it to an enqueue: task.using({name}=…).")
     check_names(map(str, options), known=KindOptions, where=owner, error=SettingsError)

@@ -24,7 +24,7 @@ from rota.queue.new_job import (
     build_job,
     payload_of,
     values_of,
-    with_merge_rules,
+    with_key_notes,
     with_payload,
     with_tenant,
 )
@@ -169,7 +169,7 @@ def _changed(job: NewJob, pending: PendingJob, registry: Registry) -> NewJob:
     text = payload_of(job) if same_payload else edited(payload_of(job), payload_of(changed))
     changed = with_payload(changed, text)
     if not same_payload or changed.dedupe != job.dedupe:
-        changed = with_merge_rules(changed, registry.payload_type(changed.kind), pending.payload)
+        changed = with_key_notes(changed, registry.payload_type(changed.kind), pending.payload)
     return structs.replace(
         with_tenant(changed, None),
         batch_id=job.batch_id,

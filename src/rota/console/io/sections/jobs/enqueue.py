@@ -118,10 +118,8 @@ async def enqueue_job(call: Call, params: ManualJob) -> EnqueuedJob:
 
 @section.form(enqueue_job)
 def _enqueued(params: ManualJob, result: EnqueuedJob) -> Redirect:
-    return Redirect(
-        f"/jobs/{result.id}",
-        "The job was enqueued." if result.created else "This job holds the key, so no job was added.",
-    )
+    held = "This job holds the key, so no job was added. If the key replaces or merges, it has the new payload."
+    return Redirect(f"/jobs/{result.id}", "The job was enqueued." if result.created else held)
 
 
 @section.page("/jobs/new", role=Role.OPERATOR)

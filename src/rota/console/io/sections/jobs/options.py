@@ -11,7 +11,7 @@ from rota.io import tracing
 from rota.model.stored_options import LEFT_OUT
 from rota.queue.arguments.option_fields import FIELDS, Field, as_options
 from rota.queue.job import NewJob
-from rota.queue.new_job import KindRules, with_merge_rules, with_payload, with_tenant, without_payload
+from rota.queue.new_job import KindRules, with_key_notes, with_payload, with_tenant, without_payload
 from rota.queue.payloads.codec import readable
 from rota.queue.payloads.noted import noted, notes_of
 from rota.queue.payloads.plans import ANY
@@ -82,7 +82,7 @@ def job_with(call: Call, kind: str, payload: str, fields: Mapping[str, Any], *, 
         raise Problem(400, built, field=next((name for name in fields if build(FIELDS[name].option) != built), None))
     job = with_tenant(with_payload(built, text), None)
     try:
-        return with_merge_rules(job, rules.payload_type(), value)
+        return with_key_notes(job, rules.payload_type(), value)
     except PayloadError as error:
         raise Problem(400, str(error), field="payload") from None
 

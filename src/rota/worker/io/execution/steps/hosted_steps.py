@@ -98,6 +98,10 @@ class HostedSteps:
             exc_info=(type(error), error, handler_frames(error)),
         )
 
+    def task_of(self, kind: str) -> str:
+        """Returns the current name of the task that runs the jobs of a kind."""
+        return self.host.handler.registry.task_of(kind)
+
     def decode_result(self, kind: str, text: str) -> Any:
         """Decodes the result of another job, as `app.result` does."""
         return self.host.handler.registry.decode_result(kind, text)
