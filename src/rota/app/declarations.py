@@ -229,7 +229,8 @@ class TaskDecorators:
         """Registers a function that takes a list as a task: `embed.enqueue(item)` adds a job, and jobs share calls.
 
         The function returns None, or one entry for each item: that job's result, exception or outcome. A call takes
-        one slot, and counts once against limits and rates. See docs/guide/chunk-tasks.md.
+        one slot, and counts once against limits and rates, but a `KeyLimit` counts jobs.
+        See docs/guide/chunk-tasks.md.
 
         Args:
             function: The function, or the task's name.
@@ -514,7 +515,7 @@ class Declarations(TaskDecorators, HookDecorators):
             kind = KindSettings(
                 name=name,
                 is_periodic=name in self._passes,
-                repeats_only_try=not overrides.get("at_most_once", True),
+                repeats_only_try="chunking" in overrides or not overrides.get("at_most_once", True),
                 timeout_grace_s=0.0 if hasattr(function, PREFORK) else settings.timeout_grace_s,
                 has_own_lease="lease_s" in overrides,
                 has_default_limit="limit" not in overrides and not overrides.get("exec") and settings.limit == LIMIT,

@@ -2,7 +2,8 @@
 
 A crash takes all jobs of a worker with it, and the database cannot see which one caused it. Each job counts the leases
 that it has lost. It becomes a *suspect*, which workers run apart (`rota.worker.recovery.suspects`), before it can fail.
-The exception is a job with `max_tries=1`, which any crash fails unless its kind has `at_most_once=False` written out.
+The exception is a job with `max_tries=1`, which any crash fails unless its kind has `at_most_once=False` written out
+or is a chunk task.
 If a whole container is killed, its next worker can raise both counts (`mark_suspects.sql`).
 
 Progress resets the counts of a job with steps. A run that has finished a step and is then interrupted, by a crash, a

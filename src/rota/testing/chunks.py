@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random
-from typing import Any
+from typing import Any, cast
 
 from rota.errors import PayloadError
 from rota.model.ids import JobId
@@ -84,19 +84,29 @@ class ChunkRun:
     async def _call(self, jobs: Sequence[ClaimedJob], payloads: list[Any], splitter: Splitter) -> None:
         shared = call_job(jobs, self.kind)
         host = self.host_of(shared)
+        context = ChunkContext(shared, payloads, host)
         try:
-            context = ChunkContext(shared, payloads, host)
             entries = entries_of(await call_handler(shared, context, host, self.call), len(jobs))
+            context._reads.check(entries)
         except BaseException as raised:
             self._keep_reports(jobs, host)
-            self._after_error(jobs, host, raised, splitter)
+            if context._reads.regroup is None:
+                self._after_error(jobs, host, raised, splitter)
+            else:
+                splitter.ended(context._reads.regroup)
+                self._leave_cancelled(splitter)
             return
         self._keep_reports(jobs, host)
         if host.expired and len(jobs) > 1:
             self._after_stall(jobs, splitter)
             return
         splitter.returned()
+        outlasts_cancels = len(jobs) > 1 and (host.handler.is_async or host.handler.in_child)
         for job, entry in zip(jobs, entries, strict=True):
+            if outlasts_cancels and self._items[job.id].host.cancel_asked():
+                why = transitions.Stop(cancel_asked=True)
+                self._complete(cast("Write", transitions.stopped(job, kind=self.kind, why=why, random=self.random)))
+                continue
             returned, error = ending_of(job, host, entry) if is_error(entry) else (entry, None)
             self._complete(settled(job, host, returned, error, self.random), returned=returned, error=error)
 
@@ -113,7 +123,10 @@ class ChunkRun:
             return
         for write in splitter.ended(transitions.report_of(raised)):
             self._complete(write, returned=returned, error=error)
-        # A job that was cancelled during the call is not passed again.
+        self._leave_cancelled(splitter)
+
+    def _leave_cancelled(self, splitter: Splitter) -> None:
+        """Ends the jobs that were cancelled during a call, so that they are not passed again."""
         for job_id, item in self._items.items():
             if job_id not in self._ran and item.host.cancel_asked():
                 splitter.remove([job_id])

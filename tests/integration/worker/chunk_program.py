@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import TypedDict
 
@@ -81,6 +82,11 @@ def entry(item):  # noqa: PLR0912 - one arm for each
             return str(rota.current().job.id)
         case "context":
             return use_context()
+        case "user":
+            with suppress(BaseException):
+                return rota.current().metadata["user"]
+        case "metadata":
+            return rota.current().metadata
     return {"did": do}
 
 
@@ -88,7 +94,7 @@ def use_context():
     ctx = rota.current()
     ctx.log.info("called", rows=7)
     ctx.progress(0.5, "half")
-    return {"task": ctx.job.task, "tenant": ctx.job.tenant, "metadata": ctx.metadata}
+    return {"task": ctx.job.task, "tenant": ctx.job.tenant, "region": ctx.metadata["region"]}
 
 
 def entries(items):
@@ -126,7 +132,7 @@ for function, options in (in_loop, {}), (in_thread, {}), (in_child, {"isolation"
         app.chunk_task(function, name=name, size=size, wait_s=0, limit=2, fail_on=[KeyError], **options)
 
 app.chunk_task(in_loop, name="one_slot", size=4, wait_s=0, limit=1)
-app.chunk_task(in_loop, name="backs_off", size=8, wait_s=0, retry=rota.Fixed(3600))
+app.chunk_task(in_loop, name="backs_off", size=8, wait_s=0, retry=rota.Fixed(3600), rate=rota.Rate(4, 3600))
 app.chunk_task(in_loop, name="rated", size=8, wait_s=0, rate=rota.Rate(2, 3600))
 app.chunk_task(in_loop, name="short_lease", size=4, wait_s=0, lease_s=2, max_tries=1, limit=1)
 app.chunk_task(in_thread, name="short_lease_in_thread", size=4, wait_s=0, lease_s=2, max_tries=1, limit=1)

@@ -181,6 +181,20 @@ def test_a_cancel_ends_only_its_job(shared):
         assert together.rows("lease_epoch") == [(1,)] * 3
 
 
+@pytest.mark.parametrize("place", ["in_loop", "in_child"])
+def test_a_cancelled_job_gets_no_result_from_a_call_that_finishes_for_the_others(shared, place):
+    jobs = Jobs(shared, f"{place}_8", ["ok", "wait"])
+    jobs.wait_for_call(1)
+    later = Jobs(shared, "in_loop_1", ["hang"])
+    later.wait_for_call(0)
+    jobs.cancel(0)
+    # Once this job has ended, the worker knows of the first cancel too.
+    later.cancel(0)
+    later.ends()
+    jobs.let_go(1)
+    assert jobs.ends() == [("cancelled", 1, None), done("wait")]
+
+
 def test_a_cancelled_job_keeps_its_lease_while_a_call_has_its_item(shared):
     jobs = Jobs(shared, "in_thread_8", ["wait", "ok"])
     jobs.wait_for_call(1)
@@ -242,7 +256,7 @@ def test_a_chunk_keeps_its_slot_until_its_last_call(shared):
 def test_an_outage_causes_four_calls_and_uses_one_try(shared):
     jobs = Jobs(shared, "backs_off", ["raise"] * 8)
     shared.wait_until(
-        f"count(*) = 8 FROM rota.open_jobs WHERE tenant = '{jobs.tenant}' AND run_after > now() + '50 min'"
+        f"count(*) = 8 FROM rota.open_jobs WHERE tenant = '{jobs.tenant}' AND state = 'queued' AND lease_epoch > 0"
     )
     assert [len(call) for call in jobs.calls()] == [8, 4, 4, 1]
     rows = shared.sql("SELECT tries, chunk_max FROM rota.open_jobs WHERE tenant = %s ORDER BY 1, 2", jobs.tenant)
@@ -261,11 +275,24 @@ def test_each_call_of_a_split_counts_against_the_rate(shared):
 def test_the_context_serves_all_jobs_of_the_call(shared, place):
     traces = ['\n{"region": "eu", "user": 1}', '\n{"region": "eu", "user": 2}']
     jobs = Jobs(shared, f"{place}_8", ["context", "ok"], traces=traces)
-    seen = {"task": f"{place}_8", "tenant": jobs.tenant, "metadata": {"region": "eu"}}
+    seen = {"task": f"{place}_8", "tenant": jobs.tenant, "region": "eu"}
     assert jobs.ends() == [("done", 1, seen), done()]
+    assert jobs.calls() == [[0, 1]]
     assert jobs.rows("progress") == [({"fraction": 0.5, "text": "half"},)] * 2
     logs = "SELECT fields FROM rota.job_logs WHERE job_id = ANY (%s) AND event = 'called'"
     until(lambda: shared.sql(logs, jobs.ids) == [({"rows": 7},)] * 2, "both jobs have the record")
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_reading_metadata_that_differs_regroups_the_jobs(shared, place):
+    metadata = [{"user": user, "request": n} for n, user in enumerate("aba")]
+    traces = [f"\n{json.dumps(one)}" for one in metadata]
+    by_user, by_all = (Jobs(shared, f"{place}_8", [do] * 3, traces=traces) for do in ("user", "metadata"))
+    assert by_user.ends() == [("done", 1, user) for user in "aba"]
+    assert by_user.calls() == [[0, 1, 2], [0, 2], [1]]
+    assert by_all.ends() == [("done", 1, one) for one in metadata]
+    assert by_all.rows("lease_epoch, last_error") == [(1, None)] * 3
+    shared.log.says("chunk is regrouped")
 
 
 @pytest.mark.parametrize("place", ["in_loop", "in_child"])

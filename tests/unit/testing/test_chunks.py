@@ -1,6 +1,7 @@
 """The in-memory queue calls and splits chunks as a worker does."""
 
 import functools
+from contextlib import suppress
 from datetime import date, timedelta
 
 import pytest
@@ -109,6 +110,67 @@ def test_a_cancelled_job_is_not_passed_again(app):
         jobs = [send.enqueue(number) for number in range(3)]
         assert states(queue.sync.drain()) == ["cancelled", "done", "done"]
     assert calls == [[0, 1, 2], [1], [2]]
+
+
+@pytest.mark.parametrize("isolation", [None, "process"])
+def test_a_job_that_is_cancelled_during_a_call_that_can_be_stopped_has_no_result(app, isolation):
+    async def in_loop(numbers: list[int]) -> None:
+        await app.cancel(jobs[0])
+
+    task = app.chunk_task(in_loop) if isolation is None else app.chunk_task(cancel_first, isolation=isolation)
+    with in_memory(app) as queue:
+        jobs = [task.enqueue(number) for number in range(2)]
+        assert states(queue.sync.drain()) == ["cancelled", "done"]
+
+
+def cancel_first(numbers: list[int]) -> None:
+    ctx = rota.current()
+    ctx.app.sync.cancel(ctx.job._chunk[0].id)
+
+
+@pytest.mark.parametrize("catches", [Exception, BaseException])
+def test_a_middleware_sees_the_metadata_of_each_job(app, catches):
+    calls = []
+
+    @app.middleware
+    def guard(ctx):
+        blocked = False
+        with suppress(catches):
+            blocked = ctx.metadata.get("blocked")
+        if blocked:
+            raise rota.Fail("blocked")
+        yield
+
+    @app.chunk_task(max_tries=1)
+    def send(users: list[str]) -> None:
+        calls.append(users)
+
+    with in_memory(app) as queue:
+        for user in "abc":
+            send.using(metadata={"user": user, "blocked": user == "b"}).enqueue(user)
+        assert states(queue.sync.drain()) == ["done", "failed", "done"]
+    assert calls == [["a", "c"]]
+
+
+def test_a_call_that_catches_the_regrouping_does_not_commit(app):
+    committed = []
+
+    def session():
+        rows = []
+        yield rows
+        committed.extend(rows)
+
+    @app.chunk_task
+    def store(numbers: list[int], rows: list = rota.Depends(session)) -> None:
+        rows += numbers
+        with suppress(BaseException):
+            rota.current().metadata["user"]
+
+    with in_memory(app) as queue:
+        for number in range(2):
+            store.using(metadata={"user": number}).enqueue(number)
+        queue.sync.drain()
+    assert committed == [0, 1]
 
 
 def test_an_invalid_payload_fails_only_its_job(app):

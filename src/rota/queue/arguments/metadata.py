@@ -58,6 +58,15 @@ def metadata_json(trace: str | None, *, with_notes: bool = False) -> str | None:
     return (trace or "").partition("\n")[2] if stored else None
 
 
+def entry_json(trace: str | None, key: str) -> bytes | None:
+    """Returns one entry of a job's metadata and its notes as JSON, for comparing. It is None if the key is missing."""
+    stored = _stored(trace)
+    notes = stored.pop(_NOTES, None)
+    if key not in stored:
+        return None
+    return msgspec.json.encode([stored[key], notes.get("p", {}).get(key) if isinstance(notes, dict) else None])
+
+
 def _stored(trace: str | None) -> dict[str, Any]:
     """Returns the JSON object in a job's `trace`. It is empty if SQL has stored something else there."""
     text = (trace or "").partition("\n")[2]

@@ -281,6 +281,9 @@ class RunEnded(Struct, frozen=True, tag=True):
     """For each job of a chunk task's call, its own message, or only its `result`."""
     rejected: dict[int, RunEnded] | None = None
     """The jobs of such a call whose payloads do not fit, by position. The handler was not called."""
+    regroups: bool = False
+    """Such a call has read metadata on which its jobs differ: the entry `regroup_key`, or all if that is None."""
+    regroup_key: str | None = None
 
 
 Message = (

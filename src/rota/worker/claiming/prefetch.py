@@ -158,7 +158,7 @@ class Prefetcher:
         for name in among:
             if name not in by_kind and self.runs_low(name, now=now):
                 kind = self.slots.kinds[name]
-                by_kind[name] = ClaimRequest(name, 0, kind.lease_s, kind.max_tries)
+                by_kind[name] = ClaimRequest(name, 0, kind.lease_s, kind.max_tries, chunking=kind.chunking)
         return [
             structs.replace(request, prefetch=missing) if (missing := self._missing(name, now)) else request
             for name, request in by_kind.items()

@@ -13,6 +13,7 @@ import rota
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import Finish, Outcome, Release
 from rota.queue.limits import Chunking
+from rota.worker.children.child_messages import RunEnded
 from rota.worker.chunks.splitter import BACKOFF_S_MIN, Splitter
 from rota.worker.completions.transitions import report_of
 from tests.unit.worker.completions.test_transitions import claimed
@@ -66,10 +67,12 @@ def test_the_probe_is_not_always_the_same_job():
 @pytest.mark.parametrize(
     ("retry", "error", "wait_s"),
     [
-        (rota.Fixed(30), ValueError(), 30),
+        (rota.Fixed(3), ValueError(), 3),
         (rota.Fixed(0), ValueError(), BACKOFF_S_MIN),
-        (rota.Fixed(30), rota.Retry(after_s=90), 90),
-        (rota.Fixed(30), rota.Fail(), 30),
+        (rota.Fixed(3600), ValueError(), 5),
+        (rota.Fixed(30), rota.Retry(after_s=2), 2),
+        (rota.Fixed(3), rota.Retry(after_s=90), 5),
+        (rota.Fixed(3), rota.Retry(after_s=0), BACKOFF_S_MIN),
     ],
 )
 def test_an_outage_costs_one_try_and_the_others_back_off(retry, error, wait_s):
@@ -79,20 +82,80 @@ def test_an_outage_costs_one_try_and_the_others_back_off(retry, error, wait_s):
     assert sorted((write.chunk_max, write.wait_s) for write in writes.values()) == [(3, wait_s)] * 3 + [(4, wait_s)] * 4
 
 
-def test_the_backoff_grows_as_the_chunks_shrink():
-    kind = replace(KIND, retry=rota.Exponential(10, jitter=0), chunking=Chunking(64, 0.0))
-    waits = []
-    for size in 64, 32, 16:
-        _, writes = run(chunk(size), set(range(size)), kind=kind)
-        waits.append(min(write.wait_s for write in writes.values() if isinstance(write, Release)))
-    assert waits == [10, 20, 40]
+@pytest.mark.parametrize(
+    ("retry", "waits"), [(rota.Exponential(2, jitter=0), [2, 4, 8]), (rota.Fixed(3600), [5, 10, 20])]
+)
+def test_the_backoff_grows_as_the_chunks_shrink(retry, waits):
+    def wait_s(size, claims):
+        jobs = [structs.replace(job, lease=type(job.lease)(job.id, claims)) for job in chunk(size)]
+        _, writes = run(jobs, set(range(size)), kind=replace(KIND, retry=retry, chunking=Chunking(64, 0.0)))
+        return min(write.wait_s for write in writes.values() if isinstance(write, Release))
+
+    assert [wait_s(64, claims=1), wait_s(32, claims=2), wait_s(16, claims=3)] == waits
+    assert wait_s(4, claims=1) == wait_s(64, claims=9) == waits[0]
 
 
-@pytest.mark.parametrize(("outcome", "chunk_max"), [(rota.Snooze(5), 3), (rota.GiveBack(), 3), (rota.Yield(), None)])
+@pytest.mark.parametrize(
+    ("error", "rules"),
+    [
+        (rota.Fail(), {}),
+        (rota.Cancelled(), {}),
+        (rota.Again(), {}),
+        (rota.StepError("final"), {}),
+        (ValueError(), {"fail_on": (ValueError,)}),
+        (ValueError(), {"retry_on": (KeyError,)}),
+    ],
+)
+def test_a_probe_that_ends_for_good_shows_no_outage(error, rules):
+    for seed in range(5):
+        _, writes = run(chunk(8), {1, 2, 3, 5, 6, 7}, report=report_of(error), kind=replace(KIND, **rules), seed=seed)
+        assert [index for index in range(8) if writes[index] == Finish(writes[index].lease, Outcome.DONE)] == [0, 4]
+
+
+def test_a_probe_on_its_last_try_shows_an_outage():
+    calls, _ = run([structs.replace(job, max_tries=1) for job in chunk(8)], set(range(8)))
+    assert len(calls) == 4
+
+
+def test_only_a_job_that_is_alone_is_snoozed():
+    snooze = report_of(rota.Snooze(600))
+    _, writes = run(chunk(8), {2}, report=snooze)
+    assert {index: write.wait_s for index, write in writes.items() if isinstance(write, Release)} == {2: 600}
+    _, writes = run(chunk(8), set(range(8)), report=snooze)
+    assert sorted(write.wait_s for write in writes.values()) == [5] * 7 + [600]
+
+
+def regrouped(users):
+    jobs = [structs.replace(job, trace=f'\n{{"user":"{user}"}}') for job, user in zip(chunk(99), users, strict=False)]
+    splitter = Splitter(jobs, kind=KIND, random=Random(0))
+    splitter.next_call()
+    assert splitter.ended(RunEnded(regroups=True, regroup_key="user")) == []
+    return jobs, splitter
+
+
+def test_each_group_with_the_same_metadata_is_split_as_a_chunk_of_its_own():
+    jobs, splitter = regrouped("aabcbdd")
+    splitter.remove([jobs[3].id])
+    calls = []
+    while splitter:
+        calls.append([position(job) for job in splitter.next_call()])
+        assert all(isinstance(write, Finish) for write in splitter.ended(ERROR))
+    assert calls == [[0, 1], [0], [1], [2, 4], [2], [4], [5, 6], [5], [6]]
+
+
+def test_released_groups_come_back_in_smaller_chunks():
+    _, splitter = regrouped("aab")
+    writes = sorted((position(write), write.chunk_max, write.wait_s, write.reason) for write in splitter.release())
+    assert writes == [(0, 2, None, None), (1, 2, None, None), (2, 1, None, None)]
+    assert not splitter
+
+
+@pytest.mark.parametrize(("outcome", "chunk_max"), [(rota.GiveBack(after_s=600), 3), (rota.Yield(), None)])
 def test_a_postponement_applies_to_all_jobs(outcome, chunk_max):
     calls, writes = run(chunk(5), {0}, report=report_of(outcome))
     assert len(calls) == 1
     assert {(type(write), write.chunk_max) for write in writes.values()} == {(Release, chunk_max)}
+    assert (writes[0].wait_s or 0) <= 5
     assert run(chunk(1), {0}, report=report_of(outcome))[1][0].chunk_max is None
 
 

@@ -22,6 +22,7 @@ from rota.worker.claiming.events import (
     Written,
 )
 from rota.worker.claiming.offers import STANDBY_S
+from rota.worker.claiming.prefetch import SAMPLE_RUNS
 from tests.unit.worker.claiming.test_planner import Worker, types
 
 CHUNKING = Chunking(100, 5.0)
@@ -107,3 +108,11 @@ def test_failed_claim_disowns_no_job_of_a_prefetched_chunk():
     planner, jobs = prefetching()
     planner.handle(Failed(), 0.0)
     assert planner.next(0.0) == Disown([job.id for job in jobs])
+
+
+def test_claim_that_only_prefetches_asks_for_chunks():
+    prefetcher = resting(limit=2).planner.prefetcher
+    for now in 0.0, 0.01:
+        prefetcher.record_ends("a", SAMPLE_RUNS, now=now)
+    (request,) = prefetcher.extend([], among=["a"], now=0.01)
+    assert (request.free, request.prefetch > 0, request.chunking) == (0, True, CHUNKING)

@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 
 import rota
+from rota.queue.crashes import is_strict
 from rota.queue.limits import Chunking
 
 
@@ -25,6 +26,10 @@ def test_the_worker_gets_the_size_and_the_wait(via_blueprint):
     assert declared(via_blueprint=via_blueprint).chunking == Chunking(100, 0.1)
     kind = declared(via_blueprint=via_blueprint, size=3, wait_s=timedelta(seconds=2), max_tries=1)
     assert (kind.chunking, kind.max_tries) == (Chunking(3, 2.0), 1)
+
+
+def test_a_job_with_one_try_is_repeated_after_the_crash_of_another():
+    assert not is_strict(declared(max_tries=1))
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ import threading
 from contextlib import nullcontext
 from contextvars import copy_context
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 from rota.errors import PayloadError
 from rota.io import sentry, tracing, waiting
@@ -103,11 +103,12 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
                 return RunEnded(rejected=rejected)
     except PayloadError as error:
         return transitions.payload_report(request.job, error, kind=handler.kind)
+    context = Context(request.job, payload, host) if jobs is None else ChunkContext(request.job, payload, host)
+    reads = None if jobs is None else cast("ChunkContext", context)._reads
     try:
         job, variables = request.job, copy_context() if report is None else report.variables.copy()
         variables.run(enter_job, job)
         tracing.attach_trace(job.trace, variables, job._baggage)
-        context = (Context if jobs is None else ChunkContext)(job, payload, host)
         variables.run(CURRENT.set, context)
         if request.time_limit is not None:
             host.timeout = TryTimeout(request.time_limit, cpu_wait_s=times.cpu_wait_s)
@@ -120,13 +121,14 @@ def _run(request: Run, host: ChildHost, times: ChildTimes) -> RunEnded:
                 returned = variables.run(host.timeout.call, host.with_steps_sync, handler.call, context, payload)
             else:
                 returned = variables.run(host.with_steps_sync, handler.call, context, payload)
-        if jobs is not None:
-            return child_chunks.report_entries(request, jobs, host, entries_of(returned, len(jobs)))
+        if jobs is not None and reads is not None:
+            reads.check(entries := entries_of(returned, len(jobs)))
+            return child_chunks.report_entries(request, jobs, host, entries)
     except Yielded:
         returned = Yield()
     except BaseException as error:
-        return child_reports.raised(request, host, report, error, variables)
-    return child_reports.returned(request, host, report, returned)
+        return (reads and reads.regroup) or child_reports.raised(request, host, report, error, variables)
+    return (reads and reads.regroup) or child_reports.returned(request, host, report, returned)
 
 
 def _not_loaded(request: Run, host: ChildHost, error: BaseException) -> RunEnded:

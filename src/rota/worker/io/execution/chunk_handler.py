@@ -18,6 +18,8 @@ def chunk_handler(of_list: Callable[..., Any]) -> Callable[..., Any]:
     name = list_parameter(of_call).name
 
     def call(ctx: Any, payloads: Sequence[Mapping[str, Any]]) -> Any:
+        # A middleware may have caught the exception, and so have skipped a check.
+        ctx._reads.check()
         return of_list(ctx, {name: [payload[ITEM] for payload in payloads]})
 
     async def call_async(ctx: Any, payloads: Sequence[Mapping[str, Any]]) -> Any:

@@ -50,7 +50,7 @@ class _Run:
 
     def __init__(self, context: Context, name: str, *, blocking: bool, is_direct: bool) -> None:
         self._host = context._host
-        self._items = len(context.payload) if isinstance(context, ChunkContext) and not is_direct else None
+        self._chunk = context if isinstance(context, ChunkContext) and not is_direct else None
         self._name = name
         self._blocking = blocking
         self._is_direct = is_direct
@@ -71,8 +71,8 @@ class _Run:
                 returned = function(**await self._arguments(needs))
                 if not self._blocking:
                     returned = await returned
-                if self._items is not None:
-                    self._check_entries(returned, self._items)
+                if self._chunk is not None:
+                    self._check_entries(returned, self._chunk)
             except GeneratorExit:
                 raise
             except BaseException as raised:
@@ -84,10 +84,10 @@ class _Run:
             raise error
         return returned
 
-    def _check_entries(self, returned: Any, items: int) -> None:
+    def _check_entries(self, returned: Any, chunk: ChunkContext) -> None:
         """Keeps a chunk task from committing if its items will be passed again."""
-        if not isinstance(returned, HandlerOutcome):
-            entries_of(returned, items)
+        items = len(chunk.payload)
+        chunk._reads.check(() if isinstance(returned, HandlerOutcome) else entries_of(returned, items))
         if items > 1 and not self._blocking:
             # The task may have caught a cancellation that was meant for one job. This sets `stop_seen`.
             self._host.should_stop()

@@ -253,22 +253,25 @@ class ChunkExecutor(Executor):
         if rejected:
             return self._reject(chunk, rejected)
         chunk.has_called = True
+        context = ChunkContext(call.job, payloads, call)
         try:
-            returned = await self._call_handler(call, payloads)
+            returned = await self._call_handler(call, context)
             if _is_interrupted(call) and not (len(call.items) == 1 and isinstance(returned, Exception)):
                 return self._after_stop(chunk, call)
-            entries = entries_of(returned, len(payloads))
+            context._reads.check(entries := entries_of(returned, len(payloads)))
         except (asyncio.CancelledError, Stopped) as error:
             return self._after_stop(chunk, call, traceback=stopped_at(error))
         except GeneratorExit:
             raise
         except BaseException as error:
+            if context._reads.regroup is not None and not call.must_stop():
+                return self._after_report(chunk, call, context._reads.regroup)
             return self._after_error(chunk, call, error)
-        chunk.splitter.returned()
         done = Outcome.DONE
-        return [
+        pairs, cancelled = self._after_return(chunk, call, entries)
+        return cancelled + [
             (item, Finish(item.job.lease, done) if entry is None else self._settle_entry(item, entry))
-            for item, entry in zip(call.items, entries, strict=True)
+            for item, entry in pairs
         ]
 
     def _start_clocks(self, chunk: Chunk, call: CallRun) -> None:
@@ -303,8 +306,7 @@ class ChunkExecutor(Executor):
                 rejected.append((item, self._codec_failure(item, error)))
         return payloads, rejected
 
-    async def _call_handler(self, call: CallRun, payloads: list[Any]) -> Any:
-        context = ChunkContext(call.job, payloads, call)
+    async def _call_handler(self, call: CallRun, context: ChunkContext) -> Any:
         variables = copy_context() if call.report is None else call.report.variables.copy()
         variables.run(enter_job, call.job)
         variables.run(CURRENT.set, context)
@@ -353,10 +355,22 @@ class ChunkExecutor(Executor):
             if len(call.items) == 1:
                 _note_report(call.items[0], report)
             return self._after_report(chunk, call, report)
-        chunk.splitter.returned()
-        return [(item, self._settle_report(item, one)) for item, one in zip(call.items, report.entries, strict=True)]
+        pairs, cancelled = self._after_return(chunk, call, report.entries)
+        return cancelled + [(item, self._settle_report(item, one)) for item, one in pairs]
 
     # What a call means for its jobs
+
+    def _after_return(
+        self, chunk: Chunk, call: CallRun, entries: Sequence[Any]
+    ) -> tuple[list[tuple[ItemRun, Any]], _Ends]:
+        """Returns the jobs with their entries, and apart from them those that a cancel would have stopped alone."""
+        chunk.splitter.returned()
+        pairs = list(zip(call.items, entries, strict=True))
+        if len(pairs) == 1 or call.in_thread:
+            return pairs, []
+        # The heartbeat thread sets the flag, so it is read once.
+        cancelled = {item: self._on_stopped(item) for item in call.items if item.cancel_asked}
+        return [pair for pair in pairs if pair[0] not in cancelled], list(cancelled.items())
 
     def _settle_entry(self, item: ItemRun, entry: Any) -> Write | None:
         if isinstance(entry, BaseException) and item.report is None and sentry.SDK in sys.modules:
@@ -392,7 +406,10 @@ class ChunkExecutor(Executor):
 
     def _after_report(self, chunk: Chunk, call: CallRun, report: RunEnded) -> _Ends:
         writes = chunk.splitter.ended(report)
-        if len(call.items) > 1 and not writes:
+        if report.regroups:
+            key = "*" if report.regroup_key is None else report.regroup_key
+            log.info("chunk is regrouped: its metadata differs", kind=call.job.kind, jobs=len(call.items), entry=key)
+        elif len(call.items) > 1 and not writes:
             error = report.error or f"rota.{report.outcome}"
             log.info("chunk is split: its call failed", kind=call.job.kind, jobs=len(call.items), error=error)
         return _with_items(chunk, writes)

@@ -22,6 +22,8 @@ DEADLINE_CACHE_S: Final = 0.01
 """How long a call relies on the earliest deadline of its jobs. Each step of a coroutine reads it."""
 CANCEL_SHARE: Final = 0.5
 """How much of a cancelled job's remaining time a call may use to finish for the others."""
+CANCEL_WAIT_S_MAX: Final = 1.0
+"""The limit for that time."""
 
 
 @dataclass(slots=True, eq=False)
@@ -129,7 +131,7 @@ class CallRun(JobRun):
         now = lease_clock()
         is_wanted = any(not one.stop_requested for one in self.items)
         left_s = min(grace_s, item.held.deadline - now) if is_wanted else 0.0
-        self.stop_at = min(self.stop_at, now + CANCEL_SHARE * left_s)
+        self.stop_at = min(self.stop_at, now + min(CANCEL_SHARE * left_s, CANCEL_WAIT_S_MAX))
 
     def progressed(self, progress: Any | None) -> bool:
         """Records progress for each job. Returns False if one of them has lost its lease."""

@@ -6,6 +6,7 @@ from typing import Any, Final, Never, cast
 from rota.errors import StepError
 from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob
+from rota.worker.chunks.mixed_metadata import MetadataReads
 from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.execution.host import Host
 
@@ -51,10 +52,11 @@ class ChunkContext(_CallContext):
     A middleware serves all tasks, so it may read the fields of the first job.
     """
 
-    __slots__ = ("_whole",)
+    __slots__ = ("_reads", "_whole")
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         self._whole = _CallContext(job, payload, host)
+        self._reads = MetadataReads(job._chunk or (job,))
         self._in_middleware = False
         self.payload = payload
         self._host = host
@@ -81,6 +83,11 @@ class ChunkContext(_CallContext):
         if not self._in_middleware:
             raise _refusal(self.job.kind, "ctx.id", _USE_THE_ITEM)
         return self.job.id
+
+    @property
+    def metadata(self) -> dict[str, Any]:
+        """The metadata of all jobs of the call. Reading an entry on which they differ ends the call."""
+        return cast("dict[str, Any]", self._reads.metadata())
 
     def enqueue(self, *_args: Any, **_options: Any) -> Never:
         """Refuses a follow-up job."""
