@@ -33,7 +33,7 @@ LASTING = ["throttle_key", "forever_key"]
 CALLERS = ["a", "b", "a inherited", "b inherited", ""]
 REFUSED = "put the tenant in the key, or .* tenant=rota.NO_TENANT"
 APP_CALLS_WITH_A_KEY = {"find", "signal", "send"}
-CALLS_WITH_OUTPUT = {"result", "status", "steps", "stream"}
+CALLS_WITH_OUTPUT = {"result", "status", "steps", "stream", "watch"}
 CALLS_WITHOUT_OUTPUT = {"cancel", "position", "send", "signal", "wake"}
 
 
@@ -235,7 +235,8 @@ async def test_tasks_may_share_a_key_but_not_a_result(target):
                 await app.result(dropped)
         status, (step,) = await app.status(other), await app.steps(other)
         assert (status.task, status.state, dict(status)["result"], step.name) == ("invoice", "done", None, "write")
-        for result in (status.result, step.result):
+        (watched,) = [one async for one in app.watch(other)]
+        for result in (status.result, step.result, watched.result):
             with pytest.raises(EnqueueError, match="report was dropped"):
                 str(result)
         with pytest.raises(EnqueueError, match="report was dropped"):

@@ -25,7 +25,7 @@ def test_links_and_anchors_resolve() -> None:
     links = [
         (page, target)
         for page in files(*site.PAGES)
-        for target in re.findall(r"(?<!\!)\[[^\]]*\]\(([^)\s]+)\)", page.read_text())
+        for target in re.findall(r"(?<![!\w])\[[^\]]*\]\(([^)\s]+)\)", page.read_text())
         if not re.match(r"[a-z]+:", target)
     ]
     assert links

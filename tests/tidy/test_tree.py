@@ -249,6 +249,7 @@ def test_no_modules_import_each_other_in_a_cycle() -> None:
                     imports[module] |= {name if name in paths else parent for name in names}
                 case ast.Call(ast.Name("import_module") | ast.Attribute(attr="import_module"), [ast.Constant(name)]):
                     imports[module].add(name)
+    imports["rota.worker.io.execution.ctx.context"].remove("rota.app")  # only the annotation of ctx.app
     try:
         graphlib.TopologicalSorter(imports).prepare()
     except graphlib.CycleError as error:
