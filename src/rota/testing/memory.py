@@ -44,7 +44,7 @@ from rota.testing.steps import NoDatabase
 from rota.testing.turns import JobPicker, rows_of
 from rota.webhooks.records import Event
 from rota.worker.completions import transitions
-from rota.worker.handlers.handler import Handler
+from rota.worker.handlers.handler import FRAMEWORK_TASK, Handler
 from rota.worker.handlers.markers import dependencies_of
 from rota.worker.io.hooks.calls import run_without_loop
 from rota.worker.io.hooks.state import ResourceScope
@@ -326,7 +326,9 @@ class Memory:
     def _injects(self) -> bool:
         """Whether an async task has dependencies, which may include resources that need the same loop in each run."""
         handlers = [handler for handler in self._app._handlers.values() if handler.is_async]
-        return any(dependencies_of(getattr(one.kind.payload_type, "function", one.function)) for one in handlers)
+        functions = [getattr(one.kind.payload_type, "function", one.function) for one in handlers]
+        functions += [getattr(one, FRAMEWORK_TASK).func for one in functions if hasattr(one, FRAMEWORK_TASK)]
+        return any(map(dependencies_of, functions))
 
     @asynccontextmanager
     async def _hooks(self, call: Call) -> AsyncIterator[tuple[MemoryHooks, Call]]:

@@ -211,6 +211,10 @@ class MemoryHost(Host):
         self.own_finish = finish
         return True
 
+    def has_own_success(self) -> bool:
+        """Returns whether `intercept_success` has kept one."""
+        return self.own_finish is not None
+
     def batch_reader(self, job_id: JobId) -> BatchReader:
         """Returns the reader of the in-memory queue."""
         return self.batches

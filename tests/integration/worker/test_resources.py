@@ -4,8 +4,8 @@ import signal
 from collections import Counter
 
 NOTE = """
-def note(text):
-    with open("notes", "a") as file:
+def note(text, name="loads"):
+    with open(name, "a") as file:
         file.write(f"{text}\\n")
 """
 
@@ -45,9 +45,9 @@ app.include(blueprint)
 """
 
 SESSIONS = """
-import asyncpg
-from sqlalchemy import NullPool, text
-from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+lazy import asyncpg
+lazy from sqlalchemy import NullPool, text
+lazy from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 
 @rota.resource
 def sessions():
@@ -59,7 +59,7 @@ async def session(maker=rota.Depends(sessions)):
         async with maker.begin() as db:
             yield db
     except BaseException as error:
-        note(f"{rota.current().job.task} {type(error).__name__}")
+        note(f"{rota.current().job.task} {type(error).__name__}", "errors")
         raise
 
 async def book(db, name):
@@ -95,39 +95,52 @@ async def loses_entries(items: list[str], db=rota.Depends(session)):
 """
 
 
-def notes_of(site):
-    return (site.folder / "notes").read_text().splitlines()
+LOADING = ["on_loop", "in_thread", "in_child"] * 2 + ["on_loop_of_child"]
+WITH_SESSION = [
+    ("waits", '{"joins": true}'),
+    ("waits", '{"joins": false}'),
+    ("violates", "{}"),
+    ("times_out", "{}"),
+    ("is_cancelled", "{}"),
+    ("loses_entries", '{"item": "a"}'),
+    ("loses_entries", '{"item": "b"}'),
+]
 
 
-def test_each_process_loads_a_resource_once_outside_timeouts_and_leases(site):
-    site.write(NOTE + SLOW_LOADS)
-    site.run("for task in [on_loop, in_thread, in_child] * 2 + [on_loop_of_child]: task.enqueue()")
-    worker = site.worker(ROTA_TIMEOUT_GRACE_S="0.5")
-    assert site.outcomes() == [("done", True)] * 7
-    worker.signal(signal.SIGTERM)
-    assert worker.status() == 0
-    by_process = {}
-    for event, pid in map(str.split, notes_of(site)):
-        by_process.setdefault(pid, []).append(event)
-    assert sorted(by_process.values()) == [["load", "client", "end"]] * 2 + [["load", "end"]]
+def notes_of(site, name):
+    return (site.folder / name).read_text().splitlines()
 
 
-def test_a_session_commits_exactly_the_work_that_is_not_repeated(site):
-    site.write(NOTE + SESSIONS)
+def test_sessions_commit_and_resources_load_in_a_worker(site):
+    """One worker serves both checks, so that the sessions are tested while the slow resources load."""
+    site.write(NOTE + SLOW_LOADS + SESSIONS)
     site.sql("CREATE TABLE ledger (name text UNIQUE DEFERRABLE INITIALLY DEFERRED)")
-    site.run("""
-        waits.enqueue(True), waits.enqueue(False), violates.enqueue(), times_out.enqueue(), is_cancelled.enqueue()
-        loses_entries.enqueue("a"), loses_entries.enqueue("b")
-    """)
-    site.worker()
+    for task, payload in [(task, "{}") for task in LOADING] + WITH_SESSION:
+        site.sql("SELECT rota.enqueue(%s, %s::jsonb)", task, payload)
+    worker = site.worker(ROTA_TIMEOUT_GRACE_S="0.5")
     site.wait_until("count(*) = 2 FROM ledger WHERE name ^@ 'waits'")
     site.wait_until("count(*) = 2 FROM rota.jobs WHERE kind = 'waits' AND state = 'queued'")
     for (job,) in site.sql("SELECT id FROM rota.jobs WHERE kind = 'waits'"):
         site.sql("SELECT rota.signal(%s, 'go')", job)
-    states = [state for state, _ in site.outcomes()]
-    assert states == ["done", "done", "failed", "failed", "cancelled", "done", "done"]
+    outcomes = site.outcomes()
+    worker.signal(signal.SIGTERM)
+    assert worker.status() == 0
+    check_each_process_loads_once_outside_timeouts_and_leases(site, outcomes[: len(LOADING)])
+    check_a_session_commits_exactly_the_work_that_is_not_repeated(site, outcomes[len(LOADING) :])
+
+
+def check_each_process_loads_once_outside_timeouts_and_leases(site, outcomes):
+    assert outcomes == [("done", True)] * len(LOADING)
+    by_process = {}
+    for event, pid in map(str.split, notes_of(site, "loads")):
+        by_process.setdefault(pid, []).append(event)
+    assert sorted(by_process.values()) == [["load", "client", "end"]] * 2 + [["load", "end"]]
+
+
+def check_a_session_commits_exactly_the_work_that_is_not_repeated(site, outcomes):
+    assert [state for state, _ in outcomes] == ["done", "done", "failed", "failed", "cancelled", "done", "done"]
     assert site.sql("SELECT name FROM ledger ORDER BY 1") == [("a",), ("b",), ("waits False",), ("waits True",)]
-    assert Counter(notes_of(site)) == {
+    assert Counter(notes_of(site, "errors")) == {
         "violates IntegrityError": 1,
         "times_out CancelledError": 1,
         "is_cancelled CancelledError": 1,

@@ -8,6 +8,7 @@ from uuid import uuid4
 import pytest
 from celery import Celery
 
+from rota import Depends
 from rota.contrib.celery import passwords
 from rota.contrib.celery.address import Options, read
 from rota.contrib.celery.consumer.ending import UNSEEN, decide
@@ -16,7 +17,7 @@ from rota.contrib.celery.messages import plain_name, queue_name, stem_of
 from rota.contrib.celery.messaging.adoption import destination
 from rota.contrib.celery.messaging.bindings import Binding
 from rota.contrib.celery.old_broker import OldBroker
-from rota.contrib.celery.settings import ignored_by_celery_worker, not_honoured, queue_order
+from rota.contrib.celery.settings import check_tasks, ignored_by_celery_worker, not_honoured, queue_order
 from rota.contrib.celery.worker import outcomes
 from rota.errors import SettingsError
 from rota.model.lease import Lease
@@ -235,3 +236,14 @@ def test_each_queue_has_a_valid_name_of_its_own():
 def test_a_job_under_a_plain_name_follows_its_route(route, bound, is_adopted):
     bindings, own = [Binding("events", name, name, "direct") for name in bound], queue_name("Mail")
     assert destination(plain_name("Mail"), route, [own], bindings) == (own if is_adopted else None)
+
+
+def test_a_celery_task_cannot_have_dependencies():
+    celery = Celery(set_as_current=False)
+    check_tasks(celery)
+
+    @celery.task(name="charge", bind=True, autoretry_for=(OSError,), shared=False)
+    def charge(self, order, db=Depends(dict)): ...
+
+    with pytest.raises(SettingsError, match=r"'charge' has rota.Depends on parameter 'db'"):
+        check_tasks(celery)

@@ -21,6 +21,7 @@ from rota.queue.limits import Rate
 from rota.queue.retry import Fixed
 from rota.settings import Settings
 from rota.settings.loading import chart_variables
+lazy from rota.worker.io.execution.uninjected import uninjected_parameter
 
 _OWN_ROLE: Final = re.compile(r"(?!all$)[a-z0-9_-]{1,50}")
 """The default queues that are also their task's role. `--role celery` selects the tasks of all others."""
@@ -86,6 +87,16 @@ _QUEUE_RULES: Final = (
 _NEVER_SENT: Final = {"task_unknown": None, "task_rejected": "celery worker", "beat_init": "celery beat"}
 
 
+def check_tasks(celery: Any) -> None:
+    """Raises `SettingsError` for a task that Celery would call with a `rota.Depends` marker."""
+    for name, task in list(celery.tasks.items()):
+        if (parameter := uninjected_parameter(task.run)) is not None:
+            raise SettingsError(
+                f"The Celery task {name!r} has rota.Depends on parameter {parameter!r}, which Celery does not "
+                "provide. Declare it as a task of a rota.App, or create the value in the task."
+            )
+
+
 def check(celery: Any) -> None:
     """Raises `SettingsError` for a setting with which the app's tasks or results would not arrive."""
     if not is_rota(celery.connection_for_read()):
@@ -95,6 +106,7 @@ def check(celery: Any) -> None:
             "A broker_url with a + in its scheme overrides broker_transport."
         )
     celery.connection_for_read().transport.check_settings()
+    check_tasks(celery)
     if celery.conf.task_protocol != 2:
         raise SettingsError("Rota needs Celery's default task_protocol, 2. Remove that setting.")
     is_sqs = (celery.connection_for_read().hostname or "").startswith("sqs:")

@@ -2,10 +2,14 @@
 
 from typing import Any
 
-from rota.errors import LeaseLost
-from rota.queue.outcomes import Again, HandlerOutcome, Yield
+import msgspec
+
+from rota.errors import LeaseLost, PayloadError
+from rota.queue.outcomes import Again, Fail, HandlerOutcome, Yield
+from rota.queue.payloads.writer import write_result
 from rota.steps.suspension import Suspended, Suspension
 from rota.worker.completions.raised import raised_outcome
+from rota.worker.completions.transitions import describe_error
 
 
 def error_for_providers(
@@ -30,3 +34,24 @@ def error_for_providers(
     if isinstance(returned, HandlerOutcome):
         return None if isinstance(returned, Again | Yield) else returned
     return LeaseLost("The job had to stop, so its task's return value is not a result.") if was_stopped else None
+
+
+def encoded_result(returned: Any) -> str | Exception:
+    """Returns the JSON text of a task's result, or the error because of which it cannot be stored."""
+    try:
+        return write_result(returned)
+    except Exception as error:
+        return error
+
+
+def result_after_teardown(returned: Any, before: str | Exception) -> Any:
+    """Returns the value with which the job ends as its providers have assumed, given the `encoded_result` they saw.
+
+    A teardown can change the value: a commit or a rollback expires the objects of an ORM.
+    """
+    if type(returned) in (str, int, float, bool):
+        return returned
+    after = encoded_result(returned)
+    if isinstance(before, str):
+        return returned if isinstance(after, str) else msgspec.json.decode(str(before))
+    return returned if isinstance(after, PayloadError) else Fail(describe_error(before))

@@ -51,8 +51,9 @@ def Depends(provider: Callable[..., Any], /) -> Any:
 
     Args:
         provider: A function or a generator function, plain or async, which may have such parameters itself. It is
-            called once for each run, or with `rota.resource` once in each process. A generator yields the value, and
-            its `yield` raises the task's exception.
+            called once for each run, and its other parameters get the task's arguments of the same names. With
+            `rota.resource`, it is called once in each process. A generator yields the value, and its `yield` raises
+            the task's exception.
     """
     return Dependency(provider)
 

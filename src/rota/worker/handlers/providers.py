@@ -5,11 +5,12 @@ import inspect
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from types import FunctionType, MethodType
-from typing import Any, Final
+from typing import Any, Final, ForwardRef
 
 from rota.errors import SettingsError
 from rota.reflection.introspection import signature_of
 from rota.worker.handlers import markers
+from rota.worker.handlers.task_arguments import VARIADIC
 
 DEPTH_MAX: Final = 50
 """The longest chain of providers. Only a cycle, which quoted annotations allow, is longer."""
@@ -44,6 +45,7 @@ class Provider:
         function: The function.
         key: Is equal for all mentions of the function.
         needs: The providers of its own parameters.
+        plain: Its other parameters, which get the task's arguments, except those that a partial binds.
         is_resource: Whether a process calls it only once.
         is_async: Whether it needs an event loop.
         is_generator: Whether it yields its value, and has a teardown.
@@ -52,6 +54,7 @@ class Provider:
     function: Callable[..., Any]
     key: Hashable
     needs: Mapping[str, Provider]
+    plain: tuple[inspect.Parameter, ...]
     is_resource: bool
     is_async: bool
     is_generator: bool
@@ -70,7 +73,7 @@ def needs_of_task(function: Callable[..., Any], *, name: str, is_async: bool) ->
     """Returns the providers of a task's parameters. Raises `SettingsError` if a worker could not call them."""
     needs = _needs_of(function, owner=f"task {name!r}", depth=0)
     if not is_async:
-        for provider in _with_indirect(needs):
+        for provider in with_indirect(needs):
             check_plain(provider, task=name)
     return needs
 
@@ -107,12 +110,13 @@ def with_overrides(needs: Mapping[str, Provider], overrides: Overrides) -> dict[
 
 def resources_among(needs: Mapping[str, Provider]) -> list[Provider]:
     """Returns the resources that these providers are or need, each after those that it needs itself."""
-    return list({one.key: one for one in _with_indirect(needs) if one.is_resource}.values())
+    return list({one.key: one for one in with_indirect(needs) if one.is_resource}.values())
 
 
-def _with_indirect(needs: Mapping[str, Provider]) -> Iterator[Provider]:
+def with_indirect(needs: Mapping[str, Provider]) -> Iterator[Provider]:
+    """Yields these providers and all that they need."""
     for provider in needs.values():
-        yield from _with_indirect(provider.needs)
+        yield from with_indirect(provider.needs)
         yield provider
 
 
@@ -121,6 +125,13 @@ def _needs_of(function: Callable[..., Any], *, owner: str, depth: int) -> dict[s
         raise SettingsError(f"The dependencies of {owner} form a cycle. Remove one rota.Depends from it.")
     needs = {}
     for name, dependency in markers.dependencies_of(function).items():
+        if isinstance(dependency.provider, ForwardRef):
+            raise SettingsError(
+                f"Parameter {name!r} of {owner} depends on `{dependency.provider.__forward_arg__}`, which its "
+                "annotation cannot find. Define the provider further up. If it is local to a function, a quoted "
+                "annotation or one under `from __future__ import annotations` cannot see it: write it as the default, "
+                f"`{name}=rota.Depends(…)`."
+            )
         if not callable(dependency.provider):
             raise SettingsError(
                 f"Parameter {name!r} of {owner} depends on a {type(dependency.provider).__name__}. Write "
@@ -149,32 +160,29 @@ def _check_takes_keyword(function: Callable[..., Any], name: str, *, owner: str)
 def _describe(function: Callable[..., Any], *, is_resource: bool, depth: int) -> Provider:
     owner = f"provider {_name_of(function)}"
     needs = _needs_of(function, owner=owner, depth=depth)
-    for parameter in markers.parameters_of(function):
-        if parameter.name not in needs:
-            _check_needs_no_value(parameter, function, owner=owner)
+    layers = list(_layers(function))
+    others = [one for one in markers.parameters_of(function) if one.name not in needs]
+    for parameter in others:
+        _check_not_for_fastapi(parameter, function, owner=owner)
+    bound = {name for layer in layers if isinstance(layer, functools.partial) for name in layer.keywords}
+    plain = tuple(one for one in others if one.name not in bound and one.kind not in VARIADIC)
     for needed in needs.values():
         if is_resource and not needed.is_resource:
             raise SettingsError(
                 f"The resource {_name_of(function)} outlives a run, so it cannot depend on {needed.name}, which is "
                 "called for each run. Decorate that with @rota.resource too."
             )
-    layers = list(_layers(function))
     yields_async = any(map(inspect.isasyncgenfunction, layers))
     is_async = yields_async or any(map(inspect.iscoroutinefunction, layers))
     is_generator = yields_async or any(map(inspect.isgeneratorfunction, layers))
-    return Provider(function, _key_of(function), needs, is_resource, is_async, is_generator)
+    return Provider(function, _key_of(function), needs, plain, is_resource, is_async, is_generator)
 
 
-def _check_needs_no_value(parameter: inspect.Parameter, function: Callable[..., Any], *, owner: str) -> None:
+def _check_not_for_fastapi(parameter: inspect.Parameter, function: Callable[..., Any], *, owner: str) -> None:
     if markers.is_for_fastapi(parameter, function):
         raise SettingsError(
             f"Parameter {parameter.name!r} of {owner} is declared for FastAPI, which a worker cannot resolve. "
             "Use rota.Depends, or a plain default."
-        )
-    if parameter.default is parameter.empty and parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
-        raise SettingsError(
-            f"Nothing provides parameter {parameter.name!r} of {owner}. Give it a default or rota.Depends(…). "
-            "For the job's context, call rota.current()."
         )
 
 

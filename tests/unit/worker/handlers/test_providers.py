@@ -152,3 +152,11 @@ def test_a_resource_leaves_its_function_unmarked_and_serves_fastapi_too():
     assert first[0] is not second[0]
     assert first[1] is second[1]
     fastapi.FastAPI().get("/")(lambda value=fastapi.Depends(shared): None)
+
+
+def test_a_local_provider_in_a_quoted_annotation_is_explained():
+    def local(): ...
+    def task(db: "Annotated[str, rota.Depends(local)]"): ...
+
+    with pytest.raises(rota.SettingsError, match=r"depends on `local`.*from __future__.*db=rota.Depends"):
+        rota.App().task(task)

@@ -22,6 +22,7 @@ from rota.contrib.django.backend.interface import (
     task_backends,
 )
 from rota.contrib.django.backend.kinds import DEFAULT, Arguments, Route
+from rota.contrib.django.backend.payloads import callers_signature, injected_names
 from rota.contrib.django.backend.registry import REGISTRY
 from rota.contrib.django.isolation import DATABASES
 from rota.errors import EnqueueError, SettingsError
@@ -33,7 +34,6 @@ from rota.queue.client.io import joining
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
 from rota.queue.payloads.codec import BY_PRIMARY_KEY
-from rota.reflection.introspection import signature_of
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
 _JOB_OPTIONS: Final = ("after", "parent")
@@ -218,8 +218,9 @@ def _connection(app: App) -> Any:
 
 
 def _check_arguments(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    # A decorator may supply arguments, so the function that it wraps does not count.
-    signature = signature_of(task.func, follow_wrapped=False)
+    if injected := injected_names(task.func).intersection(kwargs):
+        raise TypeError(f"Cannot enqueue {task.module_path}: {min(injected)!r} is injected by rota.Depends.")
+    signature = callers_signature(task.func)
     try:
         signature.bind(*([None] if task.takes_context else []), *args, **kwargs)
     except TypeError as error:

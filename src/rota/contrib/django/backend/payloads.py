@@ -1,7 +1,8 @@
 """The payload type of a Django task, which refuses the arguments that its function has no parameter for."""
 
-from collections.abc import Sequence
-from inspect import Parameter
+from collections.abc import Callable, Sequence
+from functools import cache
+from inspect import Parameter, Signature
 from typing import Any
 
 import msgspec
@@ -11,7 +12,22 @@ from rota.errors import PayloadError
 from rota.queue.payloads.codec import key_step
 from rota.queue.payloads.noted import CustomPayload, Decode, decoder
 from rota.queue.payloads.payload_type import PayloadType
+from rota.reflection.introspection import signature_of
+from rota.worker.handlers import markers
 from rota.worker.handlers.task_arguments import POSITIONAL, VARIADIC
+
+
+@cache
+def injected_names(function: Callable[..., Any]) -> frozenset[str]:
+    """Returns the parameters of a task's function that have `rota.Depends`."""
+    return frozenset(markers.dependencies_of(function))
+
+
+def callers_signature(function: Callable[..., Any]) -> Signature:
+    """Returns the signature of a task's function without its injected parameters."""
+    # A decorator may supply arguments, so the function that it wraps does not count.
+    signature = signature_of(function, follow_wrapped=False)
+    return markers.without_injected(signature, function) if injected_names(function) else signature
 
 
 class TaskPayload(PayloadType, CustomPayload):

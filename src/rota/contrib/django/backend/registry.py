@@ -18,11 +18,10 @@ from rota.app import App
 from rota.contrib.django.backend import options as task_options
 from rota.contrib.django.backend.interface import Task
 from rota.contrib.django.backend.kinds import DEFAULT, Route, role_of
-from rota.contrib.django.backend.payloads import TaskPayload
+from rota.contrib.django.backend.payloads import TaskPayload, callers_signature
 from rota.contrib.django.backend.running import handler_of
 from rota.contrib.django.project import manage_connections
 from rota.queue.payloads.signatures import Signature, signature_of_parameters
-from rota.reflection.introspection import signature_of
 from rota.worker.handlers.handler import CANNOT_REPORT, FRAMEWORK_TASK, IS_TASK
 
 
@@ -97,8 +96,7 @@ def signature_of_task(task: Any) -> Signature:
 
 
 def _parameters_of(task: Any) -> list[Parameter]:
-    # A decorator may supply arguments, so the function that it wraps does not count.
-    parameters = list(signature_of(task.func, follow_wrapped=False).parameters.values())
+    parameters = list(callers_signature(task.func).parameters.values())
     if task.takes_context and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
         del parameters[0]
     return parameters

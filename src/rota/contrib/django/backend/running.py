@@ -14,6 +14,7 @@ from rota.app import App
 from rota.contrib.django.backend import results
 from rota.contrib.django.backend.interface import TaskContext, TaskResultStatus, normalize_json, signals
 from rota.contrib.django.backend.kinds import Arguments, Route
+from rota.contrib.django.backend.payloads import injected_names
 from rota.queue.declarations.error_rules import as_tuple
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import Finish, Outcome
@@ -21,6 +22,7 @@ from rota.queue.outcomes import Fail, HandlerOutcome, Retry
 from rota.steps.cancellation import instead_of_success
 from rota.worker.completions import transitions
 from rota.worker.io.execution.ctx.context import Context
+lazy from rota.worker.io.execution.task_handler import injected
 
 _RANDOM: Final = Random(0)  # noqa: S311 - only for retry delays, which are not used
 
@@ -35,6 +37,8 @@ def handler_of(route: Route, *, app: App, options: Mapping[str, Any], sender: ty
         sender: The backend's class, which is the sender of the signals.
     """
     function = route.task.func
+    if injected_names(function):
+        function = injected(function, name=route.kind, convert=_normalized)
     # A child process does not know the kind's settings.
     rules = KindSettings(
         route.kind,

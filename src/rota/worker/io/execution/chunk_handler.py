@@ -6,6 +6,8 @@ from typing import Any
 
 from rota.worker.handlers.chunk_items import ITEM, item_arguments, list_parameter
 from rota.worker.handlers.handler import CHUNK_HANDLER, PAYLOAD_TYPE
+lazy from rota.worker.handlers.provider_arguments import check_for_chunks
+lazy from rota.worker.handlers.providers import needs_of_task
 
 
 def chunk_handler(of_list: Callable[..., Any]) -> Callable[..., Any]:
@@ -16,6 +18,10 @@ def chunk_handler(of_list: Callable[..., Any]) -> Callable[..., Any]:
     """
     of_call = getattr(of_list, PAYLOAD_TYPE)
     name = list_parameter(of_call).name
+    is_async = inspect.iscoroutinefunction(of_list)
+    if of_call._injected:
+        needs = needs_of_task(of_call.function, name=of_call._kind, is_async=is_async)
+        check_for_chunks(needs, {ITEM, *of_call.parameters}, task=of_call._kind)
 
     def call(ctx: Any, payloads: Sequence[Mapping[str, Any]]) -> Any:
         # A middleware may have caught the exception, and so have skipped a check.
@@ -25,7 +31,7 @@ def chunk_handler(of_list: Callable[..., Any]) -> Callable[..., Any]:
     async def call_async(ctx: Any, payloads: Sequence[Mapping[str, Any]]) -> Any:
         return await call(ctx, payloads)
 
-    handler = call_async if inspect.iscoroutinefunction(of_list) else call
+    handler = call_async if is_async else call
     vars(handler).update(vars(of_list))
     setattr(handler, PAYLOAD_TYPE, item_arguments(of_call))
     handler.__name__, handler.__doc__ = of_list.__name__, of_list.__doc__

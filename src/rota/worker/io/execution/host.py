@@ -260,6 +260,10 @@ class Host(ABC):
         """Returns True if the host stores this success itself, so that no SQL must be run."""
         return False
 
+    def has_own_success(self) -> bool:
+        """Returns whether the handler has used `ctx.finish_with`, so that its return value is ignored."""
+        return self.written is not None
+
     def record_success(self, *, batch_id: BatchId | None, known_committed: bool) -> None:
         """Records that the handler has written its own success, and whether that is known to have committed."""
         before = self.written or Written()

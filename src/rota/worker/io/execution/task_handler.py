@@ -55,20 +55,23 @@ def task_handler(function: Callable[..., Any], *, name: str) -> Callable[..., An
     return handler
 
 
-def injected(function: Callable[..., Any], *, name: str, is_direct: bool = False) -> Callable[..., Any]:
+def injected(
+    function: Callable[..., Any], *, name: str, is_direct: bool = False, convert: Callable[[Any], Any] | None = None
+) -> Callable[..., Any]:
     """Returns a function that adds the `rota.Depends` arguments to each call, or the same one if it has none.
 
     Args:
         function: The task's function.
         name: The task's name.
         is_direct: Whether the program makes the calls, and may pass such arguments itself.
+        convert: A framework's conversion of the result, whose failure the providers must see.
 
     Raises:
         SettingsError: A provider is unsuitable.
     """
     if not markers.dependencies_of(function):
         return function
-    return with_dependencies(function, name=name, is_async=_is_async(function), is_direct=is_direct)
+    return with_dependencies(function, name=name, is_async=_is_async(function), is_direct=is_direct, convert=convert)
 
 
 def _is_async(function: Callable[..., Any]) -> bool:

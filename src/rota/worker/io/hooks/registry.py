@@ -16,6 +16,7 @@ from typing import Any, Final, cast, overload
 from rota.errors import SettingsError
 from rota.reflection.introspection import signature_of
 from rota.worker.children.import_paths import CHILD_MAIN, HookPath, HookType, ModulePath
+lazy from rota.worker.io.execution.uninjected import uninjected_parameter
 
 _PARAMETERS: Final = {"middleware": ("ctx",), "enqueue_middleware": ("job",), "lifespan": ()}
 _YIELDS_TO: Final = {
@@ -231,4 +232,9 @@ def _checked(function: Callable[..., Any], path: HookPath) -> Hook:
         raise SettingsError(
             f"The {path} ({place}) has the wrong parameters: write {path.name}({', '.join(parameters)})."
         ) from None
+    if (name := uninjected_parameter(function, parameters)) is not None:
+        raise SettingsError(
+            f"The {path} ({place}) has rota.Depends on parameter {name!r}, which only a task gets. "
+            "Create the value in the hook."
+        )
     return Hook(function, is_async, path, place)

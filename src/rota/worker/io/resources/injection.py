@@ -9,14 +9,25 @@ from typing import Any
 
 from rota.io.without_loop import without_loop
 from rota.queue.outcomes import HandlerOutcome
+from rota.reflection.introspection import signature_of
 from rota.worker.chunks.entries import entries_of
 from rota.worker.handlers import markers
-from rota.worker.handlers.commit_rule import error_for_providers
+from rota.worker.handlers.commit_rule import encoded_result, error_for_providers, result_after_teardown
 from rota.worker.handlers.handler import AROUND
-from rota.worker.handlers.providers import Provider, check_plain, needs_of_task, resources_among, with_overrides
+from rota.worker.handlers.provider_arguments import ProviderArguments, taken_by
+from rota.worker.handlers.providers import (
+    Overrides,
+    Provider,
+    check_plain,
+    needs_of_task,
+    resources_among,
+    with_indirect,
+    with_overrides,
+)
 from rota.worker.io.execution.ctx.chunk_context import ChunkContext
 from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.execution.current import current
+from rota.worker.io.execution.wrappers import shape_of
 from rota.worker.io.hooks.calls import set_changed
 from rota.worker.io.hooks.state import ResourceScope
 from rota.worker.io.resources.loads import Load, load_of
@@ -25,10 +36,13 @@ lazy from rota.worker.io.resources import outside_jobs
 
 
 def with_dependencies(
-    function: Callable[..., Any], *, name: str, is_async: bool, is_direct: bool
+    function: Callable[..., Any], *, name: str, is_async: bool, is_direct: bool, convert: Callable[[Any], Any] | None
 ) -> Callable[..., Any]:
     """Implements `task_handler.injected` for a function that has such parameters."""
     needs = needs_of_task(function, name=name, is_async=is_async)
+    offer = ProviderArguments(name, shape_of(function), signature_of(function), needs)
+    offer.check(needs)
+    takes_arguments = any(provider.plain for provider in with_indirect(needs))
     positional = [one.name for one in markers.parameters_of(function) if one.kind <= one.POSITIONAL_OR_KEYWORD]
 
     async def call_async(*args: Any, **kwargs: Any) -> Any:
@@ -37,7 +51,12 @@ def with_dependencies(
             passed = {*positional[: len(args)], *kwargs}
             missing = {parameter: provider for parameter, provider in needs.items() if parameter not in passed}
         run = _Run(current(), name, blocking=not is_async, is_direct=is_direct)
-        return await run.call(partial(function, *args, **kwargs), missing)
+        if overrides := run.overrides:
+            missing = with_overrides(missing, overrides)
+            offer.check(missing)
+        if overrides or takes_arguments:
+            run.task_arguments = offer.of_call(args, kwargs)
+        return await run.call(partial(function, *args, **kwargs), missing, convert)
 
     def call_plain(*args: Any, **kwargs: Any) -> Any:
         return without_loop(call_async(*args, **kwargs))
@@ -49,6 +68,7 @@ class _Run:
     """The providers of one call of a task's function. With `blocking`, nothing here suspends."""
 
     def __init__(self, context: Context, name: str, *, blocking: bool, is_direct: bool) -> None:
+        self.task_arguments: Mapping[str, Any] = {}
         self._host = context._host
         self._chunk = context if isinstance(context, ChunkContext) and not is_direct else None
         self._name = name
@@ -58,10 +78,13 @@ class _Run:
         self._entered: list[ProviderCall | _InThread] = []
         self._thread: ProviderThread | None = None
 
-    async def call(self, function: Callable[..., Any], needs: Mapping[str, Provider]) -> Any:
-        scope = self._scope(needs_loop=False)
-        if scope.overrides:
-            needs = with_overrides(needs, scope.overrides)
+    @property
+    def overrides(self) -> Overrides:
+        return self._scope(needs_loop=False).overrides
+
+    async def call(
+        self, function: Callable[..., Any], needs: Mapping[str, Provider], convert: Callable[[Any], Any] | None
+    ) -> Any:
         # Resources come first, so that no transaction is open while one loads.
         await self._load(resources_among(needs))
         returned: Any = None
@@ -71,13 +94,20 @@ class _Run:
                 returned = function(**await self._arguments(needs))
                 if not self._blocking:
                     returned = await returned
+                if convert is not None:
+                    returned = convert(returned)
                 if self._chunk is not None:
                     self._check_entries(returned, self._chunk)
             except GeneratorExit:
                 raise
             except BaseException as raised:
                 error = raised
-            await self._tear_down(returned, error)
+            seen = self._error_for_providers(returned, error)
+            if error is None and seen is None and self._must_store(returned):
+                encoded = encoded_result(returned)
+                await self._tear_down(None if isinstance(encoded, str) else encoded)
+                return result_after_teardown(returned, encoded)
+            await self._tear_down(seen)
         finally:
             self._abandon()
         if error is not None:
@@ -121,7 +151,7 @@ class _Run:
 
     async def _enter(self, provider: Provider) -> Any:
         call: ProviderCall | _InThread
-        call = ProviderCall(provider, await self._arguments(provider.needs))
+        call = ProviderCall(provider, taken_by(provider, self.task_arguments) | await self._arguments(provider.needs))
         if self._blocking:
             check_plain(provider, task=self._name)
         elif not provider.is_async:
@@ -134,9 +164,8 @@ class _Run:
             raise error
         return value
 
-    async def _tear_down(self, returned: Any, error: BaseException | None) -> None:
+    async def _tear_down(self, seen: BaseException | None) -> None:
         """Ends the providers, the newest first. None can suppress an exception, and each can replace it."""
-        seen = self._error_for_providers(returned, error)
         failure = None
         while self._entered:
             if (raised := await self._entered.pop().exit(seen)) is not None:
@@ -148,6 +177,16 @@ class _Run:
         if self._host.steps is not None and isinstance(failure, Exception):
             self._host.steps.branches.withdraw_suspension()
         raise failure
+
+    def _must_store(self, returned: Any) -> bool:
+        """Returns whether a teardown depends on the result. An entry of a chunk concerns only its own job."""
+        host = self._host
+        if returned is None or isinstance(returned, HandlerOutcome):
+            return False
+        if self._is_direct or self._chunk is not None or host.has_own_success():
+            return False
+        is_suspended = host.steps is not None and host.steps.branches.suspension is not None
+        return not is_suspended and any(call.provider.is_generator for call in self._entered)
 
     def _error_for_providers(self, returned: Any, error: BaseException | None) -> BaseException | None:
         host = self._host
@@ -170,6 +209,7 @@ class _InThread:
     """A call of a plain provider for an async task, which gets the context variables that the provider sets."""
 
     def __init__(self, call: ProviderCall, thread: ProviderThread) -> None:
+        self.provider = call.provider
         self._call = call
         self._thread = thread
         self._variables = copy_context()

@@ -3,6 +3,9 @@
 import asyncio
 import os
 import time
+from typing import Annotated
+
+from django.db import transaction
 
 import rota
 from rota.contrib.django import job_options
@@ -124,3 +127,21 @@ def refund_when_cancelled():
         ctx.wait_sync("approval")
     except rota.JobCancelled:
         ctx.step_sync("refund", str, "refunded")
+
+
+def atomic(name):
+    """Provides a row in a transaction."""
+    with transaction.atomic():
+        yield Signal.objects.create(result_id=f"provided {name}", data=[])
+
+
+@task
+def with_row(name, row: Annotated[Signal, rota.Depends(atomic)], *, as_set=False):
+    """Has a dependency. Rota could store the set, but Django refuses it."""
+    return {1} if as_set else row.result_id
+
+
+@task
+async def with_row_later(name, row=rota.Depends(atomic)):
+    """Has a dependency, as a coroutine."""
+    return row.result_id

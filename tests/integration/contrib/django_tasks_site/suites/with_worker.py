@@ -50,6 +50,18 @@ class Results(TestCase):
         self.assertEqual([step.result for step in app.sync.steps(result.id)], [None, "refunded"])
         self.assertEqual([sent[1] for sent in signals_of(result) if sent[0] == "finished"], ["FAILED"])
 
+    def test_a_task_gets_its_dependencies(self):
+        with self.assertRaisesRegex(TypeError, "injected"):
+            tasks.with_row.enqueue("a", row=1)
+        with self.assertRaisesRegex(TypeError, "too many"):
+            tasks.with_row.enqueue("a", 1)
+        failing = tasks.with_row.enqueue("c", as_set=True)
+        results = [tasks.with_row.enqueue("a"), tasks.with_row_later.enqueue("b")]
+        self.assertEqual([finished(one).return_value for one in results], ["provided a", "provided b"])
+        self.assertEqual(finished(failing).status, "FAILED")
+        rows = Signal.objects.filter(result_id__startswith="provided")
+        self.assertCountEqual([row.result_id for row in rows], ["provided a", "provided b"])
+
     def test_a_success(self):
         result = finished(tasks.add.enqueue(1, b=2))
         self.assertEqual((result.status, result.return_value, result.errors), ("SUCCESSFUL", [3], []))

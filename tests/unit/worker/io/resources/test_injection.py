@@ -432,3 +432,83 @@ def test_a_blueprints_task_gets_the_app_that_runs_it():
     for index, app in enumerate(apps):
         with in_memory(app) as queue:
             assert queue.sync.run_one(task).result == task() == index
+
+
+def test_a_result_that_cannot_be_stored_does_not_commit(declare, events, queue):
+    ran = queue.sync.run_one(declare(object))
+    assert (ran.state, events) == ("failed", ["PayloadError"])
+    assert "cannot be stored" in ran.reason
+
+
+def test_a_result_that_no_job_stores_may_be_anything(app, events):
+    def transaction():
+        yield
+        events.append("commit")
+
+    @app.task
+    def direct(db=rota.Depends(transaction)):
+        return object()
+
+    @app.task
+    def finishes(db=rota.Depends(transaction)):
+        rota.current().finish_with(None).write()
+        return object()
+
+    @app.chunk_task(wait_s=0)
+    def chunk(items: list[int], db=rota.Depends(transaction)):
+        return [item or object() for item in items]
+
+    direct()
+    with in_memory(app) as queue:
+        jobs = [finishes.enqueue(), chunk.enqueue(0), chunk.enqueue(1)]
+        queue.sync.drain()
+        assert [app.sync.status(job).state for job in jobs] == ["done", "failed", "done"]
+    assert events == ["commit"] * 3
+
+
+def test_a_step_function_does_not_get_the_marker(app):
+    def helper(db=rota.Depends(lambda: "provided")):
+        return db
+
+    def by_name(*, db=rota.Depends(fail)): ...
+
+    as_task = app.task(helper)
+
+    @app.task
+    def steps(which: int):
+        ctx = rota.current()
+        assert ctx.step("passed", helper, "own") == ctx.step("bound", functools.partial(helper, db="own")) == "own"
+        assert ctx.step("task", as_task) == "provided"
+        ctx.step("bare", [helper, functools.partial(by_name)][which])
+
+    for which in (0, 1):
+        with in_memory(app) as queue:
+            steps.enqueue(which)
+            (ran,) = queue.sync.drain()
+        assert ran.state == "failed"
+        assert "Step 'bare' has rota.Depends on parameter 'db'" in str(ran.error)
+
+
+@pytest.mark.parametrize(("before", "after", "ending"), [(1, object(), ("done", [1])), (object(), 1, ("failed", None))])
+def test_a_teardown_that_changes_the_result_does_not_change_the_ending(app, queue, before, after, ending):
+    def transaction():
+        rows = [before]
+        try:
+            yield rows
+        finally:
+            rows[0] = after
+
+    @app.task
+    def task(rows=rota.Depends(transaction)):
+        return rows
+
+    ran = queue.sync.run_one(task)
+    assert (ran.state, ran.result) == ending
+
+
+def test_a_hook_does_not_get_the_marker(app):
+    def hook(db=rota.Depends(fail)):
+        yield
+
+    with pytest.raises(rota.SettingsError, match=r"rota\.Depends on parameter 'db'"):
+        app.lifespan(hook)
