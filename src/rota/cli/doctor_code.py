@@ -11,7 +11,7 @@ from rota.app.origins import origins_of
 from rota.cli.queue.progress import progress_bar
 from rota.contrib import celery_app
 from rota.io.postgres import migrate
-from rota.queue.monitor.code_fit import Code, CodeFit
+from rota.queue.monitor.code_fit import Code, CodeFit, escaped_restrictions
 from rota.queue.monitor.health import Check, Level
 from rota.queue.monitor.io.stored_work import StoredWork
 from rota.queue.payloads.misfits import misfit_of
@@ -22,7 +22,7 @@ from rota.worker.handlers.handler import FRAMEWORK_TASK, Handler
 def code_of(app: App) -> Code:
     """Describes all tasks of an app, whichever its settings select. Raises `SettingsError` if one is invalid."""
     misfits = {name: _misfit_for(handler) for name, handler in app._handlers.items()}
-    return Code(misfits, app._passes.keys(), origins_of(app), is_celery=celery_app.is_loaded())
+    return Code(misfits, app._passes.keys(), origins_of(app), is_celery=celery_app.is_loaded(), aliases=app._aliases())
 
 
 def _misfit_for(handler: Handler) -> Callable[[str], str | None]:
@@ -64,4 +64,4 @@ async def check_code(app: App, code: Code) -> list[Check]:
     for pages in (stored.schedules(), stored.follow_ups()):
         async for page in pages:
             await asyncio.to_thread(fit.add, page)
-    return fit.checks()
+    return [*escaped_restrictions(code, await stored.restrictions()), *fit.checks()]

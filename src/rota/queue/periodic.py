@@ -91,6 +91,7 @@ class PeriodicRow:
         now: The database's current time.
         expires_s: How long after its due time a run may still start, or None for no limit.
         app: The modules of the app that declared it last. It is empty if only the previous release has declared it.
+        renamed_to: The pass whose task has this name as an alias. Only one of the two is active at a time.
     """
 
     name: str
@@ -108,6 +109,7 @@ class PeriodicRow:
     now: datetime
     expires_s: float | None = None
     app: tuple[Module, ...] = ()
+    renamed_to: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -304,6 +306,18 @@ def reconcile(
         if row.name not in declared and (mark := _undeclared_write(row, now=now, gone_s=gone_s)) is not None:
             writes.append(mark)
     return writes
+
+
+def changed_links(rows: Iterable[PeriodicRow], aliases: Mapping[str, Sequence[str]]) -> dict[str, str | None]:
+    """Returns the new `renamed_to` of the rows where it is out of date, given the aliases of each pass of a worker."""
+    current = {alias: name for name, former in aliases.items() for alias in former}
+    links = {}
+    for row in rows:
+        # The former code does not know the new name, so it keeps the link.
+        is_known = row.name in current or row.renamed_to in aliases or row.renamed_to in current
+        if is_known and row.renamed_to != current.get(row.name):
+            links[row.name] = current.get(row.name)
+    return links
 
 
 def may_remove(row: PeriodicRow, origins: Origins | None, tasks: Container[str]) -> bool:

@@ -4,14 +4,17 @@ A call is known by the step that precedes it and by its arguments. It gets the r
 and each record serves one call of a run. So branches may enqueue in any order. The position of a call only shows that
 a replay has made a different one. That is allowed if its keys are the same, because they decide what it repeats.
 
+A deploy may rename a task or upgrade its arguments between two runs, in either direction. `Likeness` covers that.
+
 A record counts only if it is as new as the outcome of its step. A step that runs again, after `rota.Again` or a manual
 retry, is therefore followed by new calls, in whichever database their records are.
 """
 
 import hashlib
+import itertools
 import json
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, Literal
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, Final, Literal, Protocol
 from uuid import UUID
 
 from msgspec import Struct, structs
@@ -24,14 +27,31 @@ from rota.queue.job import Enqueued, NewJob
 _NO_ID: Final = UUID(int=0)
 _JOB_BYTES: Final = 300
 """About the memory of a job and its result, without the payload."""
+NAMINGS_MAX: Final = 64
+"""The most combinations of its tasks' names by which an enqueue is recognized."""
+
+
+class ChangedTask(Protocol):
+    """A task with `aliases` or `upgrade`."""
+
+    @property
+    def aliases(self) -> tuple[str, ...]:
+        """Its former names."""
+
+    def version(self) -> str | None:
+        """Returns a text that changes with its name and its parameters, or None if it has no `upgrade`."""
 
 
 class Enqueue(Struct, frozen=True):
-    """Adds jobs atomically. `method` names the method of a backend. Only a batch has a follow-up."""
+    """Adds jobs atomically. `method` names the method of a backend. Only a batch has a follow-up.
+
+    `changed` has the app's tasks with `aliases` or `upgrade`, by name.
+    """
 
     method: Literal["enqueue", "enqueue_many", "enqueue_batch"]
     jobs: Sequence[NewJob]
     then: NewJob | None = None
+    changed: Mapping[str, ChangedTask] = frozendict()
 
 
 class Send(Struct, frozen=True):
@@ -73,6 +93,25 @@ class Reply(Struct, frozen=True):
     proof: UUID | None = None
 
 
+class Likeness(Struct, frozen=True):
+    """How an enqueue is recognized by the code before or after a deploy.
+
+    An upgrade cannot be reversed, and a record has no arguments to convert. So an enqueue also stands for the one at
+    its position that has one of its outlines and another version.
+
+    Attributes:
+        digests: Its digests under the former names of its tasks.
+        outlines: Digests without the arguments and keys, under the current and the former names.
+        version: A digest of the versions of its tasks that have an `upgrade`, if any has.
+        size: The number of its jobs, without the follow-up.
+    """
+
+    digests: Sequence[str] = ()
+    outlines: Sequence[str] = ()
+    version: str | None = None
+    size: int = 0
+
+
 class RecordedCall(Struct, frozen=True):
     """How a request is recorded.
 
@@ -85,6 +124,7 @@ class RecordedCall(Struct, frozen=True):
         is_strict: Whether it is an error if an earlier run has made a different call at this position.
         keys: The result of `keys_of`.
         reply: Its result, if it has been made already.
+        likeness: The result of `likeness_of`.
     """
 
     lease: Lease
@@ -95,6 +135,7 @@ class RecordedCall(Struct, frozen=True):
     is_strict: bool = False
     keys: str | None = None
     reply: Reply | None = None
+    likeness: Likeness = Likeness()
 
 
 def digest_of(request: Request) -> str:
@@ -107,8 +148,35 @@ def digest_of(request: Request) -> str:
     elif isinstance(request, Emit):
         parts = ["emit", request.type, json.loads(request.data), request.tenant]
     else:
-        parts = [request.method, [_work_of(job) for job in request.jobs], request.then and _work_of(request.then)]
+        parts = _parts_of(request, _work_of, {})
     return _digest(parts)
+
+
+def likeness_of(request: Request) -> Likeness:
+    """Identifies a request across a change of its tasks."""
+    if not isinstance(request, Enqueue):
+        return Likeness()
+    outline = _digest(_parts_of(request, _outline_of, {}))
+    if not request.changed:
+        return Likeness(outlines=[outline], size=len(request.jobs))
+    kinds = {job.kind for job in (*request.jobs, request.then) if job is not None}
+    tasks = {kind: request.changed[kind] for kind in sorted(kinds & request.changed.keys())}
+    names = itertools.product(*[(kind, *task.aliases) for kind, task in tasks.items()])
+    former = [dict(zip(tasks, one, strict=True)) for one in itertools.islice(names, 1, NAMINGS_MAX)]
+    versions = [version for task in tasks.values() if (version := task.version()) is not None]
+    return Likeness(
+        digests=[_digest(_parts_of(request, _work_of, naming)) for naming in former],
+        outlines=[outline, *[_digest(_parts_of(request, _outline_of, naming)) for naming in former]],
+        version=_digest(versions) if versions else None,
+        size=len(request.jobs),
+    )
+
+
+def _parts_of(request: Enqueue, describe: Callable[[NewJob], list[Any]], names: Mapping[str, str]) -> list[Any]:
+    def part(job: NewJob) -> list[Any]:
+        return [names.get(job.kind, job.kind), *describe(job)]
+
+    return [request.method, [part(job) for job in request.jobs], request.then and part(request.then)]
 
 
 def keys_of(request: Request) -> str | None:
@@ -128,7 +196,11 @@ def _digest(parts: Sequence[Any]) -> str:
 
 def _work_of(job: NewJob) -> list[Any]:
     key = job.dedupe and (job.dedupe.key, job.dedupe.word)
-    return [job.kind, json.loads(job.payload), job.tenant, key, job.parent_id, sorted(job.after)]
+    return [json.loads(job.payload), job.tenant, key, job.parent_id, sorted(job.after)]
+
+
+def _outline_of(job: NewJob) -> list[Any]:
+    return [job.tenant, job.parent_id, sorted(job.after)]
 
 
 def has_keys(request: Request) -> bool:

@@ -12,6 +12,9 @@ CREATE TABLE :"schema".recorded_calls (
     keys       text COLLATE "C",  -- a digest of the call's keys, if they decide what it repeats
     reply      text,  -- JSON. Null if the call has failed.
     proof      uuid,  -- the call counts only if this job or event exists, because it may have been rolled back
+    former_digests text[],  -- these three are the Likeness of queue/recorded_calls.py; null from the previous release
+    outlines   text[],
+    version    text,
     CONSTRAINT recorded_calls_pkey PRIMARY KEY (job_id, after_step, position, digest)
 );
 CREATE INDEX recorded_calls_digest ON :"schema".recorded_calls (job_id, after_step, digest, epoch);
@@ -35,6 +38,32 @@ BEGIN
         RETURN true;
     END IF;
     RETURN :"schema".proof_exists(recorded.proof);
+END
+$$;
+
+-- Returns the digest under which an earlier run has recorded a call: its own, unless a deploy has changed its tasks.
+CREATE FUNCTION :"schema".recorded_digest(
+    of_job uuid, of_epoch bigint, of_step text, of_position integer, of_digest text, since bigint,
+    of_former_digests text[], of_outlines text[], of_version text, of_size integer
+) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    candidate text;
+BEGIN
+    FOREACH candidate IN ARRAY of_digest || of_former_digests LOOP
+        PERFORM FROM :"schema".recorded_calls AS c
+        WHERE (c.job_id, c.after_step, c.digest) = (of_job, of_step, candidate) AND c.epoch < of_epoch
+          AND :"schema".call_counts(c, since) LIMIT 1;
+        IF FOUND THEN
+            RETURN candidate;
+        END IF;
+    END LOOP;
+    SELECT c.digest INTO candidate FROM :"schema".recorded_calls AS c
+    WHERE (c.job_id, c.after_step, c.position) = (of_job, of_step, of_position) AND :"schema".call_counts(c, since)
+      AND (of_digest = ANY (c.former_digests) OR c.digest = ANY (of_former_digests)
+           OR c.version IS DISTINCT FROM of_version
+              AND coalesce(c.outlines && of_outlines, json_array_length(c.reply::json -> 0) = of_size))
+    ORDER BY c.epoch DESC LIMIT 1;
+    RETURN coalesce(candidate, of_digest);
 END
 $$;
 
@@ -86,7 +115,8 @@ BEGIN
     RETURNING c.reply INTO earlier;
 END
 $$;
-GRANT EXECUTE ON FUNCTION :"schema".proof_exists, :"schema".call_counts, :"schema".begin_call TO PUBLIC;
+GRANT EXECUTE ON FUNCTION :"schema".proof_exists, :"schema".call_counts, :"schema".begin_call,
+    :"schema".recorded_digest TO PUBLIC;
 
 -- Deletes the calls of a job that has no steps left. They no longer count, so a locked row may stay.
 CREATE FUNCTION :"schema".forget_calls() RETURNS trigger

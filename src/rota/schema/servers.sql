@@ -41,6 +41,7 @@ CREATE TABLE :"schema".passes (
     extra         boolean     NOT NULL,  -- a person asked for the open run; the one of due_at is still to come
     expires_s     double precision,  -- how long after its due time a run may start
     app           jsonb,  -- the app that declared it last, as in servers.origins
+    renamed_to    text,  -- the pass whose task has this name as an alias: see renamed_passes.sql
     CONSTRAINT passes_pkey PRIMARY KEY (name)
 );
 

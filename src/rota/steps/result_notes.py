@@ -1,8 +1,10 @@
 """The notes that only the result of a step has. They share a JSON object with those of `queue.payloads.note`.
 
-One keeps the origin of op results; see `rota.steps.result_origins`. Releases before 0.8 also wrote a note under the
-path of each part that JSON had changed. Their bytes stay Base64 text, which a program may decode, but fail the job if
-they are used as if they were bytes. A path also names a subclass that the other notes do not restore.
+One names the declared type. One keeps the origin of op results; see `rota.steps.result_origins`.
+
+Releases before 0.8 also wrote a note under the path of each part that JSON had changed. Their bytes stay Base64 text,
+which a program may decode, but fail the job if they are used as if they were bytes. A path also names a subclass that
+the other notes do not restore.
 """
 
 from contextlib import suppress
@@ -11,11 +13,12 @@ from typing import Any, Final, NoReturn
 import msgspec
 
 from rota.errors import PayloadError, StepError
+from rota.queue.payloads import annotations
 from rota.queue.payloads.class_changes import has_added_fields
-from rota.queue.payloads.classes import descendants
+from rota.queue.payloads.classes import descendants, description
 from rota.queue.payloads.decoders import INVALID, converted
 from rota.queue.payloads.losses import Lost
-from rota.queue.payloads.note import Note, parse_notes
+from rota.queue.payloads.note import DECLARED, Note, parse_notes
 from rota.queue.payloads.noted import note_of, noted, with_snapshot
 from rota.queue.payloads.plans import Plan, plan_of
 from rota.queue.payloads.records import fields_of
@@ -43,7 +46,14 @@ def notes_on(value: Any, text: str, signature: Signature) -> str | None:
     notes = msgspec.to_builtins(note)
     if local:
         notes[_LOCAL] = local
+    if declared := _declared(signature.plan):
+        notes[DECLARED] = declared
     return msgspec.json.encode(notes).decode() if notes else None
+
+
+@annotations.cached
+def _declared(plan: Plan) -> Any:
+    return description(plan.annotation) if plan.record_classes else None
 
 
 def _may_be_input(value: Any, note: Note, plan: Plan) -> bool:
@@ -59,7 +69,7 @@ def _may_be_input(value: Any, note: Note, plan: Plan) -> bool:
 def result_of(step: Step, signature: Signature) -> Any:
     """Decodes the result of a step that is done. Raises `StepError` if it does not fit the type."""
     text = step.result or "null"
-    result = decode_result(step.name, noted(text, step.notes), signature.decode)
+    result = decode_result(step.name, noted(text, parse_notes(step.notes)), signature.decode)
     return result if step.notes is None else with_notes(step.name, result, text, step.notes)
 
 
@@ -73,7 +83,7 @@ def notes_on_added_fields(step: Step, result: Any, plan: Plan) -> str | None:
     text = step.result or "null"
     if not has_added_fields(text, result):
         return None
-    stored = noted(text, step.notes)
+    stored = noted(text, parse_notes(step.notes))
     snapshot = with_snapshot(stored, result, plan).snapshot
     if snapshot is note_of(stored).snapshot:
         return None

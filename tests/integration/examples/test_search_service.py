@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import uuid
 
 import httpx
 import pytest
@@ -48,6 +49,7 @@ def test_a_document_is_found_by_its_meaning(project, with_the_model, migrated_ds
         url = re.search(r"http://127\.0\.0\.1:\d+", server.says("Press CTRL+C"))[0]
         with httpx.Client(base_url=f"{url}/acme", timeout=DOWNLOAD_S, trust_env=False) as client:
             job = client.put("/documents/handbook", json={"text": HANDBOOK}).json()["id"]
+            assert client.get(f"/jobs/{uuid.uuid4()}/events").status_code == 404
             with client.stream("GET", f"/jobs/{job}/events") as response:
                 lines = (line for line in response.iter_lines() if line.startswith("data:"))
                 events = (json.loads(line.removeprefix("data:")) for line in lines)

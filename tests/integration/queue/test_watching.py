@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import uuid
 from dataclasses import dataclass
 
 import fastapi
@@ -202,6 +203,7 @@ async def test_the_guide_sends_events_that_fit_the_openapi_schema():
             added = (await client.post("/jobs")).json()
             await memory.drain()
             events = await client.get(f"/jobs/{added['id']}/events")
+            assert (await client.get(f"/jobs/{uuid.uuid4()}/events")).status_code == 404
             listed = (await client.get("/jobs")).json()
     status = json.loads(events.text.removeprefix("data: "))
     assert listed == [None, status]

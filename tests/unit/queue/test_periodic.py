@@ -20,6 +20,7 @@ from rota.queue.periodic import (
     PeriodicRow,
     PutPeriodic,
     Schedule,
+    changed_links,
     first_due,
     next_due,
     reconcile,
@@ -269,3 +270,11 @@ def test_conflicting_declarations_resolve_to_the_newest_worker() -> None:
         assert declared == {"p": TWO_HOURLY, "q": HOURLY}
         changed = replace(WAITS, schedule=TWO_HOURLY.schedule)
         assert reconcile([changed, replace(WAITS, name="q")], declared=declared, now=NOW) == []
+
+
+def test_only_code_that_knows_the_new_name_changes_a_link() -> None:
+    linked = replace(WAITS, renamed_to="new")
+    assert changed_links([WAITS], {"new": ["p"]}) == {"p": "new"}
+    assert changed_links([linked], {"new": ["p"]}) == changed_links([linked], {"p": []}) == {}
+    assert changed_links([linked], {"newer": ["new", "p"]}) == {"p": "newer"}
+    assert changed_links([linked], {"new": []}) == changed_links([linked], {"p": ["new"]}) == {"p": None}

@@ -98,9 +98,13 @@ def stored_and_read(value, annotation):
     return notes and json.loads(notes), with_notes("work", signature.decode(text), str(text), notes or "{}")
 
 
-@pytest.mark.parametrize(("value", "annotation"), [([1], Any), (OUTPUT, bytes), (Event(1), Event)])
+@pytest.mark.parametrize(("value", "annotation"), [([1], Any), (OUTPUT, bytes)])
 def test_a_result_that_json_keeps_has_no_notes(value, annotation):
     assert stored_and_read(value, annotation) == (None, value)
+
+
+def test_a_declared_record_is_noted_for_the_doctor():
+    assert stored_and_read(Event(1), Event) == ({"declared": f"{__name__}:Event"}, Event(1))
 
 
 def test_a_subclass_needs_no_note_under_its_path():
@@ -169,4 +173,4 @@ def test_a_mapping_of_an_older_release_that_has_lost_entries_refuses_every_use()
 
 def test_an_op_result_of_this_machine_keeps_its_origin():
     notes, got = stored_and_read([marked(Stat(True, 1), from_runner) for from_runner in (True, False)], list[Stat])
-    assert (notes, [result.from_runner for result in got]) == ({"local": ["$[1]"]}, [True, False])
+    assert (notes["local"], [result.from_runner for result in got]) == (["$[1]"], [True, False])

@@ -17,6 +17,7 @@ from rota.queue.payloads.losses import Unrestored
 from rota.queue.payloads.noted import decoder, json_values, note_of, noted, standard_values
 from rota.queue.payloads.payload_type import PayloadType
 lazy from rota.queue.payloads.signatures import Signature
+lazy from rota.queue.recorded_calls import ChangedTask
 
 _REGISTRATIONS: Final = "__rota_registrations__"
 """The attribute through which a child process or another app finds the registries of a function."""
@@ -28,6 +29,7 @@ class Registry:
 
     Attributes:
         result_decoders: The decoder of each kind whose results have a declared type.
+        formers: The options of each task that has `aliases` or `upgrade`, by its current name.
         check_tenant: Raises `EnqueueError` if a tenant lives in another database than the running job.
         app_of: Returns the app of a kind, for `ctx.app`.
         fingerprint: Distinguishes the apps of a program, and is the same in each of its processes.
@@ -38,6 +40,7 @@ class Registry:
         self._aliases: dict[str, KindRules] = {}
         self._task_of_alias: dict[str, str] = {}
         self.result_decoders: dict[str, Callable[[str], Any]] = {}
+        self.formers: dict[str, ChangedTask] = {}
         self.check_tenant: Callable[[str], None] = lambda _tenant: None
         self.app_of: Callable[[str], Any] = _no_app
         self.fingerprint = 0

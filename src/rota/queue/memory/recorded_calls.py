@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from msgspec import structs
 
 from rota.model.ids import JobId
-from rota.queue.recorded_calls import RecordedCall, Reply, Request, different_call
+from rota.queue.recorded_calls import Likeness, RecordedCall, Reply, Request, different_call
 
 
 @dataclass(slots=True)
@@ -16,6 +16,15 @@ class _Record:
     digest: str
     keys: str | None
     reply: Reply
+    likeness: Likeness
+
+    def is_like(self, call: RecordedCall) -> bool:
+        """Returns whether other code has made this call, like the SQL function `recorded_digest`."""
+        own, other = self.likeness, call.likeness
+        if self.digest in other.digests:
+            return True
+        is_upgraded = own.version != other.version and not set(own.outlines).isdisjoint(other.outlines)
+        return self.position == call.position and (is_upgraded or call.digest in own.digests)
 
 
 class MemoryRecordedCalls:
@@ -35,6 +44,7 @@ class MemoryRecordedCalls:
             return None
         unused = [record for record in records if call.since <= record.epoch < epoch]
         equal = [record for record in unused if record.digest == call.digest]
+        equal = equal or [record for record in unused if record.is_like(call)]
         if equal:
             record = min(equal, key=lambda one: (one.position != call.position, one.position))
             record.epoch, record.position = epoch, call.position
@@ -51,6 +61,7 @@ class MemoryRecordedCalls:
 
     def add(self, call: RecordedCall, reply: Reply) -> Reply:
         """Records a call, and returns its reply as it is stored."""
-        record = _Record(call.lease.epoch, call.position, call.digest, call.keys, structs.replace(reply, proof=None))
+        reply = structs.replace(reply, proof=None)
+        record = _Record(call.lease.epoch, call.position, call.digest, call.keys, reply, call.likeness)
         self._records[call.lease.job_id, call.after_step].append(record)
         return record.reply

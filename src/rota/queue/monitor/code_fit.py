@@ -6,11 +6,12 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final, NamedTuple
 
+from rota.formats.hints import ROTA
 from rota.formats.text import visible
 from rota.queue.fleet.origins import Module, Origins
 from rota.queue.job import MESSAGE_KIND
 from rota.queue.monitor.health import Check, Level
-from rota.queue.payloads.misfits import class_misfits
+from rota.queue.payloads.misfits import value_misfits
 from rota.settings import WEBHOOK_KIND
 
 GROUPS_MAX: Final = 50
@@ -53,12 +54,36 @@ class Code:
         passes: The names of its schedules.
         origins: The modules of its app.
         is_celery: Whether it runs Celery's tasks.
+        aliases: The former names of each task that has any.
     """
 
     misfits: Mapping[str, Callable[[str], str | None]]
     passes: Collection[str]
     origins: Origins
     is_celery: bool = False
+    aliases: Mapping[str, Sequence[str]] = frozendict()
+
+
+class Restriction(Enum):
+    """What an operator has set for one name of a task. The value is the subject of its checks, its verb and command."""
+
+    PAUSE = ("pauses", "is paused", "pause")
+    OVERRIDE = ("limits", "has overridden limits", "limit")
+
+
+def escaped_restrictions(code: Code, restricted: Mapping[Restriction, Collection[str]]) -> list[Check]:
+    """Returns a problem for each pause or override of a former name that the task's current name lacks."""
+    checks = []
+    for restriction, names in restricted.items():
+        about, verb, command = restriction.value
+        for name, aliases in code.aliases.items():
+            if name in names or (restriction is Restriction.PAUSE and name in code.passes):
+                continue  # A schedule takes its pause along.
+            for alias in filter(names.__contains__, aliases):
+                words = f"{alias} {verb}, which does not apply to its new name {name}"
+                advice = f"Do the same for the new name with `{ROTA} {command} {name}`, or undo it for {alias}."
+                checks.append(Check(about, Level.PROBLEM, visible(words), visible(advice)))
+    return checks
 
 
 def tasks_of_others(code: Code, apps: Mapping[str, Sequence[Module]]) -> dict[str, str]:
@@ -112,11 +137,11 @@ class CodeFit:
                 self._jobs[work.name] = work
         return list(self._jobs)
 
-    def add_values(self, values: Sequence[tuple[str, str]]) -> None:
-        """Checks step results, signals and messages, each given with the ID of its job."""
+    def add_values(self, values: Sequence[tuple[str, str, str]]) -> None:
+        """Checks step results, signals and messages, each given as the ID of its job, its text and its notes."""
         advice = "Keep the class importable under its stored name, and give each new field a default."
-        for job_id, text in values:
-            for reason in sorted(class_misfits(text)):
+        for job_id, text, notes in values:
+            for reason in sorted(value_misfits(text, notes)):
                 if (job_id, reason) not in self._counted:
                     self._counted.add((job_id, reason))
                     self._record(self._jobs[job_id], f"in a step result, signal or message, {reason}", advice)

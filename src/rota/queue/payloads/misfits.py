@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from rota.errors import PayloadError
 from rota.queue.payloads import annotations, classes, records
-from rota.queue.payloads.note import ANY_VALUE, Note
+from rota.queue.payloads.note import ANY_VALUE, DECLARED, Note, parse_notes
 from rota.queue.payloads.noted import Decode, decoder, note_of, noted
 from rota.queue.payloads.plans import plan_of
 
@@ -29,6 +29,7 @@ _REASONS: Final = (
 _DETAILS: Final = (
     (rf"Object missing required field `({_NAME})`\.$", r"the field \1 is missing"),
     (rf"\.({_NAME}): Field required\.$", r"the field \1 is missing"),
+    (rf" lacks the field `({_NAME})`\.$", r"the field \1 is missing"),
     (r"Expected `([a-z |]+)`, got `([a-z]+)`\.$", r"expected \1, got \2"),
     (r"Input should be a valid ([a-z]+)", r"expected a valid \1"),
     (r"Object contains unknown field|Extra inputs are not permitted", "it has an unknown field"),
@@ -65,8 +66,20 @@ def _translated(message: str, patterns: tuple[tuple[str, str], ...]) -> str | No
     return None
 
 
+def value_misfits(text: str, notes: str) -> set[str]:
+    """Checks a value against the classes in its notes, and a step's result against the type that it had then."""
+    value = noted(text, parse_notes(notes))
+    described = msgspec.json.decode(notes).get(DECLARED)
+    if described is None or (declared := classes.from_description(described)) is None:
+        # A declared class that is gone may have a successor that fits.
+        return class_misfits(value)
+    name = declared.__name__ if isinstance(declared, type) else "value"
+    reason = misfit_of(partial(_decode_as, declared), value, whole=f"a stored {name}")
+    return {reason} if reason else class_misfits(value)
+
+
 def class_misfits(text: str) -> set[str]:
-    """Checks a value against the classes that its notes name. Only a run of its task knows its declared type."""
+    """Checks a value against the classes that its notes name."""
     whole = note_of(text)
     return set(_check(whole, msgspec.json.decode(str(text)), whole))
 
@@ -77,14 +90,14 @@ def _check(note: Note, stored: Any, whole: Note) -> Iterator[str]:
     if missing := _missing_class(note, is_required=whole.is_required):
         yield f"the class {missing} is not imported"
         return
-    cls = classes.imported_class(note.type or "")
-    if cls is not None and annotations.is_record(cls) and not note.kind:
+    cls = classes.class_of_note(note) if note.kind else classes.imported_class(note.type or "")
+    if cls is not None and annotations.is_record(cls):
         if note is not whole:
             # A part has no checksum of its own, without which a validator could not be overridden as in the whole.
             checksum = None if whole.checksum is None else ANY_VALUE
             note = replace(note, checksum=checksum, is_new=whole.is_new, is_required=whole.is_required)
         part = noted(msgspec.json.encode(stored).decode(), note)
-        if reason := misfit_of(partial(_decode_as, cls), part, whole=f"a stored {cls.__name__}"):
+        if reason := misfit_of(partial(_decode_as, Any if note.kind else cls), part, whole=f"a stored {cls.__name__}"):
             yield reason
     elif isinstance(stored, list):
         for index, item in enumerate(stored):
@@ -96,8 +109,8 @@ def _check(note: Note, stored: Any, whole: Note) -> Iterator[str]:
                 yield from _check(note.keys.part(key), key, whole)
 
 
-def _decode_as(cls: type, text: str) -> Any:
-    return decoder(plan_of(cls, True))(text)
+def _decode_as(annotation: Any, text: str) -> Any:
+    return decoder(plan_of(annotation, True), finds_subclasses=True)(text)
 
 
 def _missing_class(note: Note, *, is_required: bool) -> str | None:

@@ -15,6 +15,8 @@ DEPTH_MAX: Final = 100
 """The parts of a value that are nested deeper get no notes, which keeps the recursion within Python's limit."""
 ANY_VALUE: Final = 0
 """The checksum of a note that applies to every value of its field, or to a merged payload."""
+DECLARED: Final = "declared"
+"""The key beside the notes of a step's result that describes a declared type with records. No run reads it."""
 
 type ListLimit = tuple[tuple[str, ...], int]
 """The keys that lead to a list in a payload, and the most items that its type allows."""

@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: c078f4b3f6
+-- routines: 0ea89824d7
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,
@@ -15,3 +15,9 @@ ALTER TABLE :"schema".declared_kinds ADD COLUMN other_names text[];
 
 -- The app that declared a task last.
 ALTER TABLE :"schema".declared_kinds ADD COLUMN app jsonb;
+
+-- A replay recognizes an enqueue whose task has been renamed or upgraded.
+ALTER TABLE :"schema".recorded_calls ADD COLUMN former_digests text[], ADD COLUMN outlines text[], ADD COLUMN version text;
+
+-- Links the schedules of a task that has aliases.
+ALTER TABLE :"schema".passes ADD COLUMN renamed_to text;

@@ -11,7 +11,17 @@ from typing import Any, Final, Protocol
 from msgspec import Struct, structs
 
 from rota.model.lease import Lease
-from rota.queue.recorded_calls import Enqueue, RecordedCall, Reply, Request, digest_of, has_keys, keys_of, size_of
+from rota.queue.recorded_calls import (
+    Enqueue,
+    RecordedCall,
+    Reply,
+    Request,
+    digest_of,
+    has_keys,
+    keys_of,
+    likeness_of,
+    size_of,
+)
 
 EARLY_BYTES_MAX: Final = 32 * 1024 * 1024
 """The most memory for the calls before the first step. A replay fails where it would repeat a further one."""
@@ -81,6 +91,8 @@ class QueueCalls:
                 keys = None if early.asked is None else keys_of(early.sent)
                 lease = self._lease
                 call = RecordedCall(lease, "", early.position, digest, lease.epoch, keys=keys, reply=early.reply)
+                if early.asked is not None:
+                    call = structs.replace(call, likeness=likeness_of(early.asked))
                 if blocking:
                     stored = early.backend.once_sync(early.sent, call, conn=None)
                 else:

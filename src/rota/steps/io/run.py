@@ -26,7 +26,7 @@ from rota.queue.job import Enqueued, NewJob, State
 from rota.queue.payloads.note import parse_notes
 from rota.queue.payloads.noted import ReceivedJson, noted
 from rota.queue.progress import Progress, as_bitmap
-from rota.queue.recorded_calls import RecordedCall, Request, digest_of, keys_of
+from rota.queue.recorded_calls import RecordedCall, Request, digest_of, keys_of, likeness_of
 from rota.queue.steps import (
     CANCELLED,
     FAILED,
@@ -200,7 +200,8 @@ class StepRun:
         )
         since = first_run_that_counts(after_step, received=self._received_epochs, stored=stored) or job.lease.epoch
         self._place_effect()
-        return RecordedCall(job.lease, after_step, position, digest_of(asked), since, is_strict, keys_of(sent))
+        digest, like = digest_of(asked), likeness_of(asked)
+        return RecordedCall(job.lease, after_step, position, digest, since, is_strict, keys_of(sent), likeness=like)
 
     def _is_handler(self) -> bool:
         """Returns whether the caller is the handler's own task or thread."""

@@ -238,6 +238,8 @@ def introduce(task: Task[..., Any], registry: Registry) -> None:
     """Makes a registry that has a task's handler recognize the task and its function, and decode its results."""
     registry.mark(task.function, task.name)
     former = getattr(task._handler, FORMER, None)
+    if former is not None:
+        registry.formers[task.name] = former
     for name in (task.name, *(former.aliases if former else ())):
         registry.result_decoders[name] = functools.partial(_result_of, task)
     # A registry recognizes the task by the attributes of its handler.

@@ -51,6 +51,12 @@ class Former:
         declared = structs.replace(rules.declared, compute=lambda text: compute(convert(text)))
         return structs.replace(rules, declared=declared)
 
+    def version(self) -> str | None:
+        """Returns a text that changes with the task's name and its parameters, or None if it has no `upgrade`."""
+        if self.upgrade is None:
+            return None
+        return f"{self.name} {self.arguments.signature.as_json()}"
+
     def next_payload(self, kind: str, text: str) -> str:
         """Returns the payload to store for a job that runs again with new arguments, which must not be converted."""
         return as_current(text) if kind in self.aliases else text
@@ -117,7 +123,7 @@ def with_former_names(
 
 
 def under_each_name(handler: Handler, aliases: Sequence[str]) -> dict[str, Handler]:
-    """Returns a task's handlers by name. A schedule in the code belongs only to the current name."""
+    """Returns a task's handlers by name."""
     former: Former = getattr(handler.function, FORMER)
     names = (handler.kind.name, *aliases)
     others = {name: tuple(other for other in names if other != name) for name in names}
@@ -125,6 +131,6 @@ def under_each_name(handler: Handler, aliases: Sequence[str]) -> dict[str, Handl
     for alias in aliases:
         arguments = copy(former.arguments)
         arguments.upgrading = former.decoder(alias)
-        kind = replace(handler.kind, name=alias, other_names=others[alias], is_periodic=False, payload_type=arguments)
+        kind = replace(handler.kind, name=alias, other_names=others[alias], payload_type=arguments)
         handlers[alias] = replace(handler, kind=kind, decode=arguments.upgrading or handler.decode)
     return handlers

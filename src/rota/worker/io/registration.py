@@ -22,7 +22,16 @@ from rota.queue.fleet.origins import Origins
 from rota.queue.fleet.orphans import OrphanWarnings, advice_for, queues_of
 from rota.queue.fleet.servers import ClockReading, Server, ServerRow, set_back_between
 from rota.queue.io.store import Store
-from rota.queue.periodic import GONE_S, MarkPeriodic, PeriodicRow, PutPeriodic, latest, may_remove, reconcile
+from rota.queue.periodic import (
+    GONE_S,
+    MarkPeriodic,
+    PeriodicRow,
+    PutPeriodic,
+    changed_links,
+    latest,
+    may_remove,
+    reconcile,
+)
 from rota.worker.io.other_programs import register_unless_clashing
 
 CHANGE_REPORT_INTERVAL_S: Final = 3.0
@@ -164,6 +173,7 @@ class Registration:
         rows = await self._store.passes()
         if not rows and not self._server.passes:
             return
+        await self._link_renamed(rows)
         live = [server for server in await self._store.servers() if server.live]
         declared = latest((server.started_at, server.holder, server.passes) for server in live)
         tasks = self._declared or self._server.kinds
@@ -179,6 +189,12 @@ class Registration:
                 case MarkPeriodic():
                     await self._mark(step)
         await self._record_app(rows, live)
+
+    async def _link_renamed(self, rows: Sequence[PeriodicRow]) -> None:
+        kinds = self._declared or {}
+        aliases = {name: kinds[name].other_names for name in self._server.passes if name in kinds}
+        for name, renamed_to in changed_links(rows, aliases).items():
+            await self._store.link_pass(name, renamed_to)
 
     async def _record_app(self, rows: Sequence[PeriodicRow], live: Sequence[ServerRow]) -> None:
         """Stores this worker's app with its passes. As for their timing, the worker that started last wins."""

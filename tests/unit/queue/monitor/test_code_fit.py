@@ -2,7 +2,6 @@
 
 from rota.queue.fleet.origins import Module, Origins
 from rota.queue.monitor.code_fit import GROUPS_MAX, Code, CodeFit, Source, Work, tasks_of_others
-from rota.queue.payloads.noted import noted
 
 SHOP, CRM = [Module("shop")], [Module("crm")]
 
@@ -54,9 +53,9 @@ def test_the_report_is_bounded():
 
 
 def test_a_job_counts_once_for_all_its_values():
-    fit, gone = CodeFit(code("mail"), {}), noted("{}", '{"k":"shop:Gone","is_required":true}')
+    fit, gone = CodeFit(code("mail"), {}), ("{}", '{"k":"shop:Gone","is_required":true}')
     assert fit.add([job("mail", name="1"), job("mail", name="2"), job("rota.webhook", name="3")]) == ["1", "2"]
-    fit.add_values([("1", gone), ("1", gone)])
-    fit.add_values([("1", gone), ("2", gone)])
+    fit.add_values([("1", *gone), ("1", *gone)])
+    fit.add_values([("1", *gone), ("2", *gone)])
     (check,) = fit.checks()
     assert check.words.startswith("2 open jobs of mail will not fit: in a step result, signal or message, the class")

@@ -53,10 +53,10 @@ def test_a_role_that_lists_a_task_runs_its_aliases():
     assert app._taken().keys() == {"charge", "bill"}
 
 
-def test_only_the_current_name_has_the_schedule():
+def test_a_scheduled_run_of_either_name_schedules_the_next():
     app = new_app()
     app.every(60)(app.task(lambda: None, name="report", aliases=["summary"]))
-    assert {name: one.kind.is_periodic for name, one in app._handlers.items()} == {"report": True, "summary": False}
+    assert {name: one.kind.is_periodic for name, one in app._handlers.items()} == {"report": True, "summary": True}
 
 
 @pytest.mark.parametrize(

@@ -84,12 +84,17 @@ def once_on_sync(backend: Any, request: Request, call: RecordedCall, *, conn: An
 
 def _begin_args(call: RecordedCall) -> tuple[Any, ...]:
     place = str(call.lease.job_id), call.lease.epoch, call.after_step, call.position
-    return *place, call.digest, call.since, call.is_strict, call.keys
+    return *place, call.digest, call.since, call.is_strict, call.keys, *_likeness_args(call), call.likeness.size
 
 
 def _end_args(call: RecordedCall, reply: Reply) -> tuple[Any, ...]:
     proof = reply.proof and str(reply.proof)
-    return str(call.lease.job_id), call.after_step, call.position, call.digest, encode_reply(reply), proof
+    place = str(call.lease.job_id), call.after_step, call.position
+    return *place, call.digest, encode_reply(reply), proof, *_likeness_args(call)
+
+
+def _likeness_args(call: RecordedCall) -> tuple[str, str, str | None]:
+    return " ".join(call.likeness.digests), " ".join(call.likeness.outlines), call.likeness.version
 
 
 def _earlier_reply(rows: Sequence[adapters.Row], request: Request, call: RecordedCall) -> Reply | None:

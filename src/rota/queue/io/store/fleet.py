@@ -135,6 +135,10 @@ class Fleet(StorePart):
         """Records the app that declares these passes."""
         await self._sql.fetch("set_pass_app.sql", list(names), msgspec.json.encode(app).decode())
 
+    async def link_pass(self, name: str, renamed_to: str | None) -> None:
+        """Records the pass whose task has `name` as an alias, or that there is none."""
+        await self._sql.fetch("link_pass.sql", name, renamed_to)
+
     async def mark_pass(self, mark: MarkPeriodic, *, now: datetime | None = None) -> None:
         """Records whether any live worker still declares a pass."""
         await self._sql.fetch("mark_pass.sql", mark.name, mark.missing, mark.removed, now)

@@ -8,7 +8,7 @@ import msgspec
 from rota.io.postgres.database import Database
 from rota.model.ids import JobId
 from rota.queue.fleet.origins import Module
-from rota.queue.monitor.code_fit import Source, Work
+from rota.queue.monitor.code_fit import Restriction, Source, Work
 from rota.queue.monitor.io.statistics import monitor_statements
 from rota.queue.payloads.noted import noted
 
@@ -26,6 +26,11 @@ class StoredWork:
         """Returns the modules of the app that declared each task last, where that is known."""
         rows = await self._fetch("stored_apps.sql")
         return {row["kind"]: msgspec.json.decode(row["app"], type=list[Module]) for row in rows}
+
+    async def restrictions(self) -> dict[Restriction, set[str]]:
+        """Returns the tasks that are paused, and those whose limits are overridden."""
+        (row,) = await self._fetch("stored_restrictions.sql")
+        return {Restriction.PAUSE: set(row["paused"]), Restriction.OVERRIDE: set(row["overridden"])}
 
     async def extent(self) -> tuple[JobId | None, int]:
         """Returns the highest ID of an open job, and the number of those that workers run."""
@@ -53,11 +58,11 @@ class StoredWork:
         async for rows in self._pages("stored_follow_ups.sql", PAGE_ROWS, key=("id",)):
             yield [Work(Source.BATCH, str(row["id"]), row["kind"], _payload(row)) for row in rows]
 
-    async def values(self, ids: Sequence[str]) -> AsyncIterator[list[tuple[str, str]]]:
-        """Yields the step results, signals and messages of these jobs that have notes, each with its job's ID."""
+    async def values(self, ids: Sequence[str]) -> AsyncIterator[list[tuple[str, str, str]]]:
+        """Yields the step results, signals and messages of these jobs that have notes: job ID, value and notes."""
         for statement, column in (("stored_steps.sql", "name"), ("stored_messages.sql", "number")):
             async for rows in self._pages(statement, ids, PAGE_ROWS, key=("job_id", column)):
-                yield [(str(row["job_id"]), noted(row["value"], row["notes"])) for row in rows]
+                yield [(str(row["job_id"]), row["value"], row["notes"]) for row in rows]
 
     async def _pages(self, statement: str, *args: Any, key: Sequence[str]) -> AsyncIterator[Sequence[Any]]:
         """Runs a statement whose last parameters are the `key` of the previous page's last row."""

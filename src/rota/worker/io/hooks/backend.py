@@ -37,15 +37,18 @@ class MiddlewareBackend:
             if running is not None and (steps := running._steps_if_any()) is not None:
                 steps.note_enqueued(result.id for result in current.results)
 
+    def _with_changes(self, asked: Enqueue) -> Enqueue:
+        return structs.replace(asked, changed=self.registry.formers) if self.registry.formers else asked
+
     async def _add(self, asked: Enqueue, conn: Any) -> Reply:
         with self._sending(asked) as (current, sent):
-            reply = await self.backend.submit(asked, sent, conn=conn)
+            reply = await self.backend.submit(self._with_changes(asked), sent, conn=conn)
             current.results = reply.jobs
         return structs.replace(reply, jobs=with_tasks(reply.jobs, sent.jobs))
 
     def _add_sync(self, asked: Enqueue, conn: Any) -> Reply:
         with self._sending(asked) as (current, sent):
-            reply = self.backend.submit_sync(asked, sent, conn=conn)
+            reply = self.backend.submit_sync(self._with_changes(asked), sent, conn=conn)
             current.results = reply.jobs
         return structs.replace(reply, jobs=with_tasks(reply.jobs, sent.jobs))
 

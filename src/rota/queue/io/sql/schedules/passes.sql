@@ -7,7 +7,7 @@
 WITH clock AS MATERIALIZED (
     SELECT coalesce($2::timestamptz, now()) AS now
 )
-SELECT p.name, p.schedule, p.priority, p.due_at, p.extra, p.missing_since, p.removed_at, p.expires_s, p.app,
+SELECT p.name, p.schedule, p.priority, p.due_at, p.extra, p.missing_since, p.removed_at, p.expires_s, p.app, p.renamed_to,
        run.id AS open_id, run.state AS open_state, run.run_after AS open_run_after, run.tries AS open_tries,
        :"schema".is_paused(p.name, NULL, NULL, clock.now) AS paused,
        clock.now
