@@ -144,6 +144,7 @@ class App(Declarations):
         self._defaults, self._qualified_names = dict(defaults or {}), qualified_names
         check_defaults(self._defaults)
         self._registry.check_tenant = self._check_follow_up
+        self._registry.app_of = lambda _kind: self
         self._replacement: Backend | None = None
         self._compute_policy: PolicyFunction | None = None
         self._by_name: dict[str, App] = {}

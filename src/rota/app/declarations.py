@@ -444,7 +444,6 @@ class Declarations(TaskDecorators, HookDecorators):
     def __init__(self, flags: Mapping[str, Any], settings: Settings | None) -> None:
         super().__init__()
         self._flags = flags
-        self._registry.app_of = lambda _kind: self
         self._ordered_queues = False
         self._uncompared_settings: set[str] = set()
         self._given_settings = settings

@@ -623,7 +623,7 @@ async def test_enqueue_from_a_trigger(store: Store, target: Target) -> None:
         ("'k', run_after => '0044-03-15 BC'", "has a run_after outside the years 2 to 9998"),
         (
             "'k', dedupe_key => 'a', dedupe_scope => 'often'",
-            "has an unknown dedupe_scope: give open, queued, forever, throttle, replace, merge or debounce",
+            "has an unknown dedupe_scope: give open, queued, forever, throttle, replace, replace_running, merge",
         ),
         ("'k', dedupe_scope => 'open'", "needs a dedupe_key of 1 to 500 characters together with a dedupe_scope"),
         ("'k', dedupe_key => ''", "needs a dedupe_key of 1 to 500 characters together with a dedupe_scope"),
