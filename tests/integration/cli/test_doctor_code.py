@@ -93,6 +93,23 @@ async def test_it_reads_every_page_of_jobs_values_schedules_and_follow_ups(migra
         }
 
 
+async def test_the_result_of_an_abandoned_step_needs_no_class(migrated_dsn, psql, monkeypatch):
+    async with rota.App(dsn=migrated_dsn) as app:
+
+        @app.task
+        async def order():
+            await rota.current().step("pay", lambda: Receipt(1))
+            await rota.current().wait("never")
+
+        await order.aenqueue()
+        await testing.drain(app)
+        monkeypatch.delitem(globals(), "Receipt")
+        (problem,) = await findings(app)
+        assert "Receipt is not imported" in problem
+        psql(migrated_dsn, "UPDATE rota.steps SET abandoned = true WHERE name = 'pay'")
+        assert await findings(app) == {"ok: checked 1 open job against the code"}
+
+
 async def test_the_database_remembers_the_app_of_a_task_without_its_workers(migrated_dsn, psql):
     def register(module):
         origins = f"""'{{"app": [{{"name": "{module}"}}]}}'""" if module else "NULL"
