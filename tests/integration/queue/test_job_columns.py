@@ -54,8 +54,8 @@ async def test_the_paths_cover_everything_that_moves_a_job(store):
     def having(pattern):
         return {name for name, text in texts if re.search(pattern, text)}
 
-    # The trigger of schedules has no list of columns: it copies the whole row by name.
-    writers = having(r"INSERT INTO \S+\.ended_jobs") - {"withdraw_scheduled_run"}
+    # The triggers of schedules have no list of columns: they copy the whole row by name.
+    writers = having(r"INSERT INTO \S+\.ended_jobs") - {"withdraw_scheduled_run", "take_over_pass"}
     assert writers == {ending.writer for ending in ENDINGS.values()}
     assert having(r"INSERT INTO \S+\.open_jobs") & having(r"DELETE FROM \S+\.ended_jobs") == set(RETRIES.values())
 
