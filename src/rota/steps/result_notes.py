@@ -46,14 +46,14 @@ def notes_on(value: Any, text: str, signature: Signature) -> str | None:
     notes = msgspec.to_builtins(note)
     if local:
         notes[_LOCAL] = local
-    if declared := _declared(signature.plan):
+    if signature.plan.record_classes and (declared := _declared(signature.plan)):
         notes[DECLARED] = declared
     return msgspec.json.encode(notes).decode() if notes else None
 
 
 @annotations.cached
 def _declared(plan: Plan) -> Any:
-    return description(plan.annotation) if plan.record_classes else None
+    return description(plan.annotation)
 
 
 def _may_be_input(value: Any, note: Note, plan: Plan) -> bool:

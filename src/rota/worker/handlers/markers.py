@@ -33,8 +33,12 @@ class Dependency:
 
     __slots__ = ("provider",)
 
+    is_used = False
+    """Whether this process has created one. Otherwise, no step is checked for it."""
+
     def __init__(self, provider: Callable[..., Any]) -> None:
         self.provider = provider
+        Dependency.is_used = True
 
     def __repr__(self) -> str:
         return f"rota.Depends({getattr(self.provider, '__name__', '…')})"

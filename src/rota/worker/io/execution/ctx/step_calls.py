@@ -24,6 +24,7 @@ from rota.worker.handlers.handler_types import KindFor, PayloadFor
 from rota.worker.io.execution.ctx.step_options import StepOptions, unknown_option
 from rota.worker.io.execution.host import Host
 from rota.worker.io.hooks.calls import run_without_loop
+lazy from rota.worker.handlers.markers import Dependency
 lazy from rota.worker.io.execution.uninjected import uninjected_parameter
 
 Jobs = Iterable[Enqueued[Any] | UUID | str]
@@ -121,7 +122,7 @@ class StepCalls:
         """
         if not callable(function):
             raise not_a_function(name, function)
-        if (parameter := uninjected_parameter(function, args)) is not None:
+        if Dependency.is_used and (parameter := uninjected_parameter(function, args)) is not None:
             raise StepError(
                 f"Step {name!r} has rota.Depends on parameter {parameter!r}, which only a task gets. Declare the "
                 "dependency on the task, and pass its value to the step."
