@@ -7,6 +7,7 @@ so a job behaves the same in every try.
 import asyncio
 import os
 import time
+import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -25,6 +26,9 @@ if "FAULTS_CLOCK_S" in os.environ:
     # Simulates a machine with a wrong clock, by shifting the time of day that Python code sees.
     true_time, off_s = time.time, float(os.environ["FAULTS_CLOCK_S"])
     time.time = lambda: true_time() + off_s
+
+# The first traceback imports modules. Under load, that can outlast the time that so short a lease leaves for a stop.
+traceback.format_exception(RuntimeError())
 
 app = rota.App()
 recorder = Recorder(Path(os.environ["FAULTS_RECORDS"]))
