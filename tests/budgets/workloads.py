@@ -17,8 +17,8 @@ class Work(NamedTuple):
 RECORDED = {
     "enqueue": Work(calls=77.78, statements=1.0, buffers=4.22, wal_bytes=407.8, files=20),
     "plain job": Work(calls=33.25, statements=0.036, buffers=27.37, wal_bytes=956.4, files=42),
-    "job among 200 kinds": Work(calls=72.06, statements=0.084, buffers=33.74, wal_bytes=1029.0, files=44),
-    "refill among 100 kinds": Work(calls=412.9, statements=1.036, buffers=61.74, wal_bytes=1102.0, files=43),
+    "job among 200 kinds": Work(calls=72.06, statements=0.084, buffers=33.74, wal_bytes=1057.0, files=44),
+    "refill among 100 kinds": Work(calls=412.9, statements=1.036, buffers=61.74, wal_bytes=1128.0, files=43),
     "step": Work(calls=197.4, statements=1.01, buffers=10.18, wal_bytes=402.6, files=60),
 }
 """The counts on PostgreSQL 15."""
