@@ -327,7 +327,8 @@ BEGIN
             INTO allowed
             FROM jsonb_each_text(this.by_tenant) AS t WHERE limits ? 'tenant';
             allowed := allowed || paused_tenants;
-            routed := ceil(:"schema".count_in_queues(this.kind, wanted, room * size, allowed, tenant_jobs)::numeric / size);
+            routed := CASE WHEN size = 1 THEN :"schema".count_in_queues(this.kind, wanted, room, allowed, tenant_jobs)
+                           ELSE :"schema".count_chunks_in_queues(this.kind, wanted, room, allowed, tenant_jobs, size) END;
             total := total + routed;
             room := least(room - routed, CASE WHEN assessed.in_doubt THEN 1 - jobs END);
             IF counts_own AND room > 0 AND NOT :"schema".in_paused_queue(this.kind, NULL, paused_queues) THEN

@@ -91,26 +91,56 @@ BEGIN
 END
 $function$;
 
+-- Up to `most` due jobs that name one of these queues, apart from those of tenants that are `allowed` none. It is inlined.
+CREATE FUNCTION :"schema".due_in_queues(of_kind text, queues text[], most bigint, allowed jsonb)
+    RETURNS TABLE (queue text, tenant text) LANGUAGE sql STABLE AS $$
+    SELECT q.name, o.tenant FROM unnest(queues) AS q(name) CROSS JOIN LATERAL (
+        SELECT o.tenant FROM :"schema".open_jobs AS o
+        WHERE o.state = 'queued' AND o.kind = of_kind AND o.queue IS NOT NULL
+          AND o.queue COLLATE "C" BETWEEN q.name AND q.name
+          AND o.run_after <= statement_timestamp()
+          AND :"schema".is_claimable(o, statement_timestamp(), NULL, NULL, '{}')
+          AND (allowed ->> o.tenant) IS DISTINCT FROM '0' OFFSET 0) AS o
+    LIMIT most
+$$;
+
+-- Those of these queues (null: all that a kind's queued jobs name) in which the kind is not paused. It is inlined.
+CREATE FUNCTION :"schema".unpaused_queues(of_kind text, queues text[]) RETURNS SETOF text LANGUAGE sql STABLE AS $$
+    SELECT name FROM unnest(coalesce(queues, ARRAY(SELECT q.queue FROM :"schema".named_queues(of_kind) AS q))) AS name
+    WHERE NOT :"schema".is_queue_paused(of_kind, name, statement_timestamp())
+$$;
+
 -- Like count_startable, for the jobs that name one of these queues (null: any).
 CREATE FUNCTION :"schema".count_in_queues(of_kind text, queues text[], room bigint, allowed jsonb, tenant_limit bigint)
     RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    most CONSTANT bigint := room + CASE WHEN tenant_limit IS NULL THEN 0 ELSE 1000 END;
 BEGIN
-    queues := ARRAY(SELECT name
-                    FROM unnest(coalesce(queues, ARRAY(SELECT q.queue FROM :"schema".named_queues(of_kind) AS q))) AS name
-                    WHERE NOT :"schema".is_queue_paused(of_kind, name, statement_timestamp()));
+    queues := ARRAY(SELECT * FROM :"schema".unpaused_queues(of_kind, queues));
     RETURN least(room, (
         SELECT coalesce(sum(head.jobs), 0) FROM (
             SELECT least(count(*), CASE WHEN due.tenant <> ''
                                         THEN coalesce((allowed ->> due.tenant)::bigint, tenant_limit) END) AS jobs
-            FROM (SELECT o.tenant FROM unnest(queues) AS q(name) CROSS JOIN LATERAL (
-                      SELECT o.tenant FROM :"schema".open_jobs AS o
-                      WHERE o.state = 'queued' AND o.kind = of_kind AND o.queue IS NOT NULL
-                        AND o.queue COLLATE "C" BETWEEN q.name AND q.name
-                        AND o.run_after <= statement_timestamp()
-                        AND :"schema".is_claimable(o, statement_timestamp(), NULL, NULL, '{}')
-                        AND (allowed ->> o.tenant) IS DISTINCT FROM '0' OFFSET 0) AS o
-                  LIMIT room + CASE WHEN tenant_limit IS NULL THEN 0 ELSE 1000 END) AS due
+            FROM :"schema".due_in_queues(of_kind, queues, most, allowed) AS due
             GROUP BY due.tenant) AS head));
+END
+$$;
+
+-- Like count_startable_chunks, for the same jobs. A chunk has one tenant, and each queue may have workers of its own.
+CREATE FUNCTION :"schema".count_chunks_in_queues(of_kind text, queues text[], room bigint, allowed jsonb,
+    tenant_limit bigint, size bigint) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    most CONSTANT bigint := room * size + CASE WHEN tenant_limit IS NULL THEN 0 ELSE 1000 END;
+BEGIN
+    queues := ARRAY(SELECT * FROM :"schema".unpaused_queues(of_kind, queues));
+    RETURN least(room, (
+        SELECT coalesce(sum(head.calls), 0) FROM (
+            SELECT least(sum(part.calls), CASE WHEN part.tenant <> ''
+                                               THEN coalesce((allowed ->> part.tenant)::bigint, tenant_limit) / size END) AS calls
+            FROM (SELECT due.tenant, ceil(count(*)::numeric / size) AS calls
+                  FROM :"schema".due_in_queues(of_kind, queues, most, allowed) AS due
+                  GROUP BY due.tenant, due.queue) AS part
+            GROUP BY part.tenant) AS head));
 END
 $$;
 

@@ -200,3 +200,27 @@ async def test_why_and_demand_count_calls(bench):
     assert await bench.value("SELECT rota.demand(role => 'default')") == 4
     await bench.conn.execute("SELECT rota.enqueue('work', tenant => 'a', priority => 1) FROM generate_series(1, 1020)")
     assert await demand() >= 5
+
+
+async def test_demand_counts_the_chunks_of_each_tenant_and_named_queue(bench):
+    async def demand(arguments=""):
+        return await bench.value(f"SELECT rota.demand({arguments})")
+
+    declare(bench, size=3, tenant_limit=2)
+    async with working(bench.app):
+        await until(bench.store.servers, what="the worker registers")
+
+    for tenant in (None, "a", "b"):
+        await bench.store.enqueue_many(jobs("x", queue="mail", tenant=tenant))
+    assert (await demand(), await demand("role => 'mail'"), await demand("cap => 2")) == (3, 3, 2)
+
+    await bench.store.enqueue_many(jobs("x", queue="zip", tenant="a"))
+    assert (await demand(), await demand("role => 'zip'")) == (4, 1), "each queue may have its own workers"
+
+    await bench.store.enqueue_many(jobs("xxx", queue="mail", tenant="a") + jobs("xxx", queue="mail"))
+    assert await demand() == 2 + 2 + 1, "the tenant's limit covers both queues"
+
+    for free in (1, 10):
+        await bench.store.claim_chunks(request(free=free, wait_s=0, limits=Limits(tenant=2)), holder=HOLDER)
+        assert await demand() == 5
+    assert await bench.value("SELECT count(DISTINCT chunk_id) FROM rota.open_jobs") == 5
