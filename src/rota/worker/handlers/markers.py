@@ -6,7 +6,7 @@ from annotationlib import Format, call_evaluate_function
 from collections.abc import Callable
 from contextlib import suppress
 from inspect import Parameter, Signature
-from typing import Annotated, Any, Final, ForwardRef, TypeAliasType
+from typing import Annotated, Any, Final, ForwardRef, NoReturn, TypeAliasType
 
 from rota.errors import PayloadError, SettingsError
 from rota.queue.payloads import annotations
@@ -29,7 +29,7 @@ _PROVIDED_ELSEWHERE: Final = {
 
 
 class Dependency:
-    """What `Depends` returns."""
+    """What `Depends` returns. A function that Rota does not call gets this object, so using it as a value raises."""
 
     __slots__ = ("provider",)
 
@@ -44,7 +44,21 @@ class Dependency:
         return f"rota.Depends({getattr(self.provider, '__name__', '…')})"
 
     def __getattr__(self, name: str) -> Any:
-        raise AttributeError(f"rota.Depends has no attribute {name!r}: only Rota's tasks and providers get its value.")
+        if name == "provider":  # `copy` and `pickle` look up attributes before they have set this one.
+            raise AttributeError(name)
+        raise AttributeError(f"Cannot read the attribute {name!r}. {self._not_replaced()}")
+
+    def _refuse(self, /, *_args: object, **_kwargs: object) -> NoReturn:
+        raise TypeError(self._not_replaced())
+
+    # `__eq__` and `__hash__` must work, because `typing` and `inspect` compare annotations and defaults.
+    __bool__ = __str__ = __call__ = __getitem__ = _refuse
+
+    def _not_replaced(self) -> str:
+        return (
+            f"{self!r} was not replaced by its value, which only Rota's tasks and providers get. "
+            "Pass the argument yourself, or declare the function with @app.task or as a Django task of a RotaBackend."
+        )
 
 
 def Depends(provider: Callable[..., Any], /) -> Any:

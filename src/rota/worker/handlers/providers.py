@@ -132,7 +132,7 @@ def _needs_of(function: Callable[..., Any], *, owner: str, depth: int) -> dict[s
                 "annotation or one under `from __future__ import annotations` cannot see it: write it as the default, "
                 f"`{name}=rota.Depends(…)`."
             )
-        if not callable(dependency.provider):
+        if not callable(dependency.provider) or type(dependency.provider) is markers.Dependency:
             raise SettingsError(
                 f"Parameter {name!r} of {owner} depends on a {type(dependency.provider).__name__}. Write "
                 "rota.Depends(function), without calling the function, and define that function further up."

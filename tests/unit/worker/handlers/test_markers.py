@@ -1,6 +1,8 @@
 """A task never gets a default that only describes its parameter to another library."""
 
+import copy
 import dataclasses
+from operator import call, itemgetter, methodcaller
 from typing import Annotated
 
 import attrs
@@ -68,3 +70,19 @@ def test_an_argument_is_validated_once(app, decorate):
 
     assert run(app, charge, 1, [2], Price(net=3)) == [100, [200], 300, 5]
     assert run(app, charge, 1, [], {"net": 3}) == [100, [], 300, 5]
+
+
+@pytest.mark.parametrize("use", [bool, str, format, list, methodcaller("save"), itemgetter("id"), call])
+def test_a_dependency_that_nothing_has_provided_cannot_be_used(use):
+    with pytest.raises((AttributeError, TypeError), match=r"rota\.Depends\(dict\) was not replaced.*RotaBackend"):
+        use(rota.Depends(dict))
+
+
+def test_a_dependency_can_be_copied_and_is_no_provider(app):
+    marker = copy.deepcopy(rota.Depends(dict))
+    assert marker.provider is dict
+
+    def crawl(seen=rota.Depends(marker)): ...
+
+    with pytest.raises(rota.SettingsError, match="depends on a Dependency"):
+        app.task(crawl)
