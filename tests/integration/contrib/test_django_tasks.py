@@ -55,6 +55,10 @@ def test_enqueueing(store, tmp_path):
     succeed([sys.executable, "-m", "unittest", "suites.without_worker"], tmp_path, environ(store))
 
 
+def test_direct_calls(store, tmp_path):
+    succeed([sys.executable, "-m", "unittest", "suites.direct_calls"], tmp_path, environ(store))
+
+
 @pytest.mark.parametrize(
     ("suite", "options"),
     [

@@ -1,12 +1,15 @@
 """`RotaBackend`, the class that Django's TASKS setting names."""
 
 import dataclasses
+import inspect
 import warnings
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
 from typing import Any, Final
 from uuid import UUID
+
+from asgiref.sync import async_to_sync, sync_to_async
 
 from rota.app import App
 from rota.contrib.django import conf, discovery, project
@@ -34,6 +37,7 @@ from rota.queue.client.io import joining
 from rota.queue.job import NewJob
 from rota.queue.new_job import JobOptions
 from rota.queue.payloads.codec import BY_PRIMARY_KEY
+lazy from rota.contrib.django.backend.direct_calls import for_direct_calls
 
 _TASK_FIELDS: Final = frozenset(field.name for field in dataclasses.fields(Task))
 _JOB_OPTIONS: Final = ("after", "parent")
@@ -78,6 +82,24 @@ class RotaTask(Task):
             raise InvalidTask(f"{self.module_path}.new() needs a RotaBackend, and {self.backend!r} is another one.")
         app, route, arguments = backend._prepare(self, args, kwargs)
         return app.new(route.kind, arguments, **_options(self, arguments))
+
+    def call(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Runs the task here and now, and provides the dependencies that are not passed."""
+        function = self._direct_function()
+        if inspect.iscoroutinefunction(function):
+            return async_to_sync(function)(*args, **kwargs)
+        return function(*args, **kwargs)
+
+    async def acall(self, /, *args: Any, **kwargs: Any) -> Any:
+        """The asynchronous version of `call`."""
+        function = self._direct_function()
+        if inspect.iscoroutinefunction(function):
+            return await function(*args, **kwargs)
+        return await sync_to_async(function)(*args, **kwargs)
+
+    def _direct_function(self) -> Callable[..., Any]:
+        function: Callable[..., Any] = self.func
+        return for_direct_calls(function, self.module_path) if injected_names(function) else function
 
 
 class RotaBackend(BaseTaskBackend):
