@@ -19,6 +19,7 @@ from rota.queue.key_sharing import key_in_use
 from tests.conformance.apps import app_on, draining
 from tests.conformance.endings import end
 from tests.conformance.queues import UNKNOWN_ID, empty
+from tests.watching import all_of
 
 KEYS = {
     "open_key": rota.open_key,
@@ -235,7 +236,7 @@ async def test_tasks_may_share_a_key_but_not_a_result(target):
                 await app.result(dropped)
         status, (step,) = await app.status(other), await app.steps(other)
         assert (status.task, status.state, dict(status)["result"], step.name) == ("invoice", "done", None, "write")
-        (watched,) = [one async for one in app.watch(other)]
+        (watched,) = await all_of(app.watch(other))
         for result in (status.result, step.result, watched.result):
             with pytest.raises(EnqueueError, match="report was dropped"):
                 str(result)

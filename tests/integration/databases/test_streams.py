@@ -8,8 +8,10 @@ import rota
 from rota.model.ids import Holder
 from rota.queue.job import ClaimRequest
 from rota.queue.streams import Append, Emitted
+from tests.watching import bounded
 
 
+@bounded
 async def test_a_reader_finds_the_database_of_its_job(dsns):
     async with rota.App(settings=rota.Settings(databases=dsns)) as app:
         for name, other in (("eu", "us"), ("us", "eu")):

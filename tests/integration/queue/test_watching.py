@@ -19,6 +19,7 @@ from rota.model.ids import Holder
 from rota.queue.client.io import watching
 from rota.queue.job import ClaimRequest
 from tests.pages import ROOT, blocks_of
+from tests.watching import all_of, all_of_sync, bounded
 
 
 @dataclass
@@ -77,6 +78,7 @@ def next_of(statuses):
     return asyncio.ensure_future(anext(statuses))
 
 
+@bounded
 async def test_it_follows_a_job_through_its_waits_to_the_result(program):
     app, start = program
 
@@ -97,13 +99,14 @@ async def test_it_follows_a_job_through_its_waits_to_the_result(program):
     assert (await anext(statuses)).waiting_for == "signal second", "a whole run has passed between two queries"
     await app.signal(job, "second")
     await drain()
-    (last,) = [status async for status in statuses]
+    (last,) = await all_of(statuses)
     assert (last, last.result) == (await app.status(job), Total(5))
-    assert await asyncio.to_thread(lambda: list(app.sync.watch(str(job.id)))) == [last]
+    assert await all_of_sync(lambda: app.sync.watch(str(job.id))) == [last]
     with pytest.raises(rota.JobNotFound):
         await anext(app.watch("00000000-0000-7000-8000-000000000000"))
 
 
+@bounded
 async def test_it_yields_for_the_state_and_for_the_progress_but_not_for_a_heartbeat(app, sql, queries):
     job = await app.enqueue("work")
     statuses = app.watch(job)
@@ -125,6 +128,7 @@ async def test_it_yields_for_the_state_and_for_the_progress_but_not_for_a_heartb
         await anext(statuses)
 
 
+@bounded
 async def test_all_watchers_share_a_query_which_outlasts_an_outage_and_ends_with_them(app, queries):
     jobs = await app.enqueue_many([app.new("work") for _ in range(20)])
     loops = [app.watch(job) for job in jobs + jobs]
@@ -152,6 +156,7 @@ async def test_all_watchers_share_a_query_which_outlasts_an_outage_and_ends_with
     assert not poller._waiters
 
 
+@bounded
 async def test_another_error_and_the_end_of_the_app_reach_the_watchers(app, queries):
     job = await app.enqueue("work")
     queries.error = rota.DatabaseError("Permission denied.")
@@ -169,12 +174,14 @@ async def test_another_error_and_the_end_of_the_app_reach_the_watchers(app, quer
         app.sync.watch(job)
 
 
+@bounded
 async def test_the_in_memory_queue_refuses_to_wait_for_nothing():
     app = rota.App()
     with testing.in_memory(app), pytest.raises(rota.ResultTimeout, match=r"queue\.drain"):
-        _ = [status async for status in app.watch(await app.enqueue("work"))]
+        await all_of(app.watch(await app.enqueue("work")))
 
 
+@bounded
 async def test_the_guide_sends_events_that_fit_the_openapi_schema():
     app, api = rota.App(), fastapi.FastAPI()
     (block,) = blocks_of(ROOT / "docs/guide/enqueueing.md", heading="## Watching a job")
