@@ -145,6 +145,7 @@ async def fan_out(numbers: list[int]):
 
 
 @app.middleware
-def name_the_job(ctx):
-    assert ctx.id == ctx.job.id
+def guard(ctx):
+    if "guarded" in ctx.metadata and "secret" in ctx.job.payload:
+        raise rota.Fail(f"blocked {ctx.id}")
     yield

@@ -295,6 +295,15 @@ def test_reading_metadata_that_differs_regroups_the_jobs(shared, place):
     shared.log.says("chunk is regrouped")
 
 
+@pytest.mark.parametrize("place", PLACES)
+def test_a_middleware_checks_each_job_of_a_chunk(shared, place):
+    jobs = Jobs(shared, f"{place}_8", ["ok", "secret", "ok"], traces=['\n{"guarded": true}'] * 3)
+    assert [end[:2] for end in jobs.ends()] == [("done", 1), ("failed", 1), ("done", 1)]
+    assert str(jobs.ids[1]) in jobs.rows("last_error")[1][0]
+    assert jobs.calls() == [[0], [2]]
+    shared.log.says("ctx.job.payload")
+
+
 @pytest.mark.parametrize("place", ["in_loop", "in_child"])
 def test_only_the_job_with_an_unknown_argument_waits_for_a_newer_worker(shared, place):
     payloads = [json.dumps({"item": {"do": "ok", "key": "-"}, **more}) for more in ({}, {"new": 1})]

@@ -152,6 +152,65 @@ def test_a_middleware_sees_the_metadata_of_each_job(app, catches):
     assert calls == [["a", "c"]]
 
 
+@pytest.mark.parametrize("catches", [Exception, BaseException])
+@pytest.mark.parametrize("users", ["b", "abc"])
+@pytest.mark.parametrize("field", ["id", "payload", "priority", "max_tries"])
+def test_a_middleware_sees_the_fields_of_each_job(app, field, users, catches):
+    calls, jobs = [], {}
+    is_blocked = {
+        "id": lambda ctx: ctx.id == jobs["b"].id,
+        "payload": lambda ctx: '"b"' in ctx.job.payload,
+        "priority": lambda ctx: ctx.job.priority < 0,
+        "max_tries": lambda ctx: ctx.job.max_tries == 7,
+    }[field]
+
+    @app.middleware
+    def guard(ctx):
+        blocked = False
+        with suppress(catches):
+            blocked = is_blocked(ctx)
+        if blocked:
+            raise rota.Fail("blocked")
+        yield
+
+    @app.chunk_task
+    def send(users: list[str]) -> None:
+        calls.append(users)
+
+    with in_memory(app) as queue:
+        for user in users:
+            jobs[user] = (send.using(priority=-1, max_tries=7) if user == "b" else send).enqueue(user)
+        queue.sync.drain()
+        assert [queue.job(job.id).state for job in jobs.values()] == ["failed" if u == "b" else "done" for u in users]
+    others = [user for user in users if user != "b"]
+    assert calls == ([others] if others and field in {"priority", "max_tries"} else [[user] for user in others])
+
+
+def test_a_middleware_that_reads_only_shared_fields_keeps_the_chunk_whole(app):
+    calls = []
+
+    @app.task
+    def audit(task: str) -> None: ...
+
+    @app.middleware
+    def observe(ctx):
+        ctx.log.info("starting", task=ctx.job.task, tenant=ctx.job.tenant, tries=ctx.job.tries, job=repr(ctx.job))
+        yield
+        if ctx.job.task != audit.name:
+            ctx.progress(1.0)
+            audit.enqueue(ctx.job.task)
+
+    @app.chunk_task
+    def send(users: list[str]) -> None:
+        calls.append(users)
+
+    with in_memory(app) as queue:
+        for user in "abc":
+            send.using(tenant="acme").enqueue(user)
+        assert states(queue.sync.drain()) == ["done"] * 4
+    assert calls == [["a", "b", "c"]]
+
+
 def test_a_call_that_catches_the_regrouping_does_not_commit(app):
     committed = []
 

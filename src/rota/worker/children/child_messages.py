@@ -282,8 +282,9 @@ class RunEnded(Struct, frozen=True, tag=True):
     rejected: dict[int, RunEnded] | None = None
     """The jobs of such a call whose payloads do not fit, by position. The handler was not called."""
     regroups: bool = False
-    """Such a call has read metadata on which its jobs differ: the entry `regroup_key`, or all if that is None."""
+    """Such a call has read a value on which its jobs differ. The next two name it, as for `groups_of`."""
     regroup_key: str | None = None
+    regroup_field: str | None = None
 
 
 Message = (

@@ -4,7 +4,7 @@ A failed call with several jobs uses no try: its halves are called in turn, and 
 both halves fail, the cause may be an outage. One job is then called alone, as a *probe*. If that fails too, the others
 return to the queue with a backoff, and are claimed in smaller chunks.
 
-A call that reads metadata on which its jobs differ has not failed. Each group that agrees becomes a chunk of its own.
+A call that reads a value on which its jobs differ has not failed. Each group that agrees becomes a chunk of its own.
 
     while jobs := splitter.next_call():
         ...  # Then `returned` or `ended`. Without either, as after a stop, the jobs that are left are called again.
@@ -21,7 +21,7 @@ from rota.queue.declarations.error_rules import error_rules
 from rota.queue.declarations.kind_settings import KindSettings
 from rota.queue.job import ClaimedJob, Release
 from rota.worker.children.child_messages import RunEnded
-from rota.worker.chunks.mixed_metadata import groups_of
+from rota.worker.chunks.call_reads import groups_of
 from rota.worker.completions import transitions
 from rota.worker.completions.transitions import Write
 
@@ -48,7 +48,7 @@ class Splitter:
         self._failed: list[_Part] = []
         """The parts whose call has failed, and that wait to be split."""
         self._groups: list[_Part] = []
-        """The parts with different metadata that have had no call yet. The last one is next."""
+        """The groups that have had no call yet. The last one is next."""
         self._failures = 0
         """The failed calls since the last split. From the third on, they are probes."""
         self._is_split = self._is_regrouped = False
@@ -79,7 +79,7 @@ class Splitter:
         """Records that the call has ended with an error or an outcome. Returns the completions that this leads to."""
         jobs = self._ready.pop(0)
         if report.regroups:
-            self._groups += reversed(groups_of(jobs, report.regroup_key))
+            self._groups += reversed(groups_of(jobs, report.regroup_key, report.regroup_field))
             self._is_regrouped = True
             return []
         if report.outcome in _POSTPONING:

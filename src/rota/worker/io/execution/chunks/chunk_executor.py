@@ -26,6 +26,7 @@ from rota.model.lease import Loss
 from rota.queue.job import ClaimedJob, Finish, Outcome, Release, with_chunks
 from rota.queue.outcomes import Fail, Retry
 from rota.worker.children.child_messages import RunEnded
+from rota.worker.chunks.call_reads import read_of
 from rota.worker.chunks.entries import entries_of, is_error
 from rota.worker.chunks.splitter import Splitter, half_of, in_smaller_chunk
 from rota.worker.completions import transitions
@@ -407,8 +408,9 @@ class ChunkExecutor(Executor):
     def _after_report(self, chunk: Chunk, call: CallRun, report: RunEnded) -> _Ends:
         writes = chunk.splitter.ended(report)
         if report.regroups:
-            key = "*" if report.regroup_key is None else report.regroup_key
-            log.info("chunk is regrouped: its metadata differs", kind=call.job.kind, jobs=len(call.items), entry=key)
+            log.info(
+                "chunk is regrouped: its jobs differ", kind=call.job.kind, jobs=len(call.items), read=read_of(report)
+            )
         elif len(call.items) > 1 and not writes:
             error = report.error or f"rota.{report.outcome}"
             log.info("chunk is split: its call failed", kind=call.job.kind, jobs=len(call.items), error=error)

@@ -6,7 +6,7 @@ from typing import Any, Final, Never, cast
 from rota.errors import StepError
 from rota.model.ids import JobId
 from rota.queue.job import ClaimedJob
-from rota.worker.chunks.mixed_metadata import MetadataReads
+from rota.worker.chunks.call_reads import CallReads
 from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.execution.host import Host
 
@@ -24,6 +24,23 @@ class _SharedFields:
         if name in _OF_ONE_JOB:
             raise _refusal(self._job.kind, f"ctx.job.{name}", _USE_THE_ITEM)
         return getattr(self._job, name)
+
+
+class _CheckedFields:
+    """`ctx.job` in a middleware, if the call has several jobs. Reading a field in which they differ ends the call."""
+
+    def __init__(self, job: ClaimedJob, reads: CallReads) -> None:
+        self._job = job
+        self._reads = reads
+
+    def __getattr__(self, name: str) -> Any:
+        # An enqueue that inherits the tenant reads the lease, and any job of the call will do for that.
+        is_internal = name == "lease" or name.startswith("_")
+        return getattr(self._job, name) if is_internal else self._reads.field(name)
+
+    def __repr__(self) -> str:
+        """Does not raise, because a debugger or an error report may print any object."""
+        return f"<{len(self._job._chunk or ())} jobs of {self._job.kind!r}>"
 
 
 class _CallContext(Context):
@@ -49,14 +66,14 @@ def _of_whole_call(name: str) -> Any:
 class ChunkContext(_CallContext):
     """Refuses what belongs to one job. Its job is from `call_job`, and its payload is the list of decoded payloads.
 
-    A middleware serves all tasks, so it may read the fields of the first job.
+    A middleware serves all tasks, so it may read every field, and gets the value of each job.
     """
 
     __slots__ = ("_reads", "_whole")
 
     def __init__(self, job: ClaimedJob, payload: Any, host: Host) -> None:
         self._whole = _CallContext(job, payload, host)
-        self._reads = MetadataReads(job._chunk or (job,))
+        self._reads = CallReads(job._chunk or (job,))
         self._in_middleware = False
         self.payload = payload
         self._host = host
@@ -75,7 +92,10 @@ class ChunkContext(_CallContext):
     def job(self) -> ClaimedJob:  # type: ignore[override]
         """The fields that all jobs of the call share."""
         job = self._whole.job
-        return job if self._in_middleware else cast("ClaimedJob", _SharedFields(job))
+        if not self._in_middleware:
+            return cast("ClaimedJob", _SharedFields(job))
+        first, *others = job._chunk or (job,)
+        return cast("ClaimedJob", _CheckedFields(job, self._reads)) if others else first
 
     @property
     def id(self) -> JobId:

@@ -1,4 +1,4 @@
-"""What a call may read of metadata on which its jobs differ."""
+"""What a call may read of the values on which its jobs differ."""
 
 import copy
 import json
@@ -10,7 +10,7 @@ from msgspec import structs
 
 import rota
 from rota.queue.arguments.metadata import with_metadata
-from rota.worker.chunks.mixed_metadata import MetadataDiffers, MetadataReads
+from rota.worker.chunks.call_reads import CallReads, JobsDiffer, read_of
 from tests.unit.worker.completions.test_transitions import claimed
 
 DAY = date(2030, 1, 1)
@@ -18,7 +18,7 @@ DAY = date(2030, 1, 1)
 
 def reads_of(*metadata):
     jobs = [structs.replace(claimed(), trace=with_metadata(f"trace{n}", one)) for n, one in enumerate(metadata)]
-    return MetadataReads(jobs)
+    return CallReads(jobs)
 
 
 def test_equal_metadata_is_a_plain_dict():
@@ -39,11 +39,11 @@ def test_shared_and_missing_entries_can_be_read():
 )
 def test_reading_an_entry_that_differs_counts_even_if_it_is_caught(one, other):
     reads = reads_of(one, other)
-    with pytest.raises(MetadataDiffers), suppress(Exception):
+    with pytest.raises(JobsDiffer), suppress(Exception):
         reads.metadata().get("a")
-    with pytest.raises(MetadataDiffers):
+    with pytest.raises(JobsDiffer):
         reads.check()
-    assert reads.regroup.regroup_key == "a"
+    assert read_of(reads.regroup) == "ctx.metadata['a']"
 
 
 @pytest.mark.parametrize(
@@ -54,10 +54,20 @@ def test_any_other_use_reads_all_entries(use):
     with suppress(BaseException):
         use(reads.metadata())
     assert (reads.regroup.regroups, reads.regroup.regroup_key) == (True, None)
+    assert read_of(reads.regroup) == "ctx.metadata"
+
+
+def test_only_a_field_that_differs_ends_the_call():
+    reads = CallReads([structs.replace(claimed(), priority=priority, tenant="acme") for priority in (1, 2)])
+    assert reads.field("tenant") == "acme"
+    reads.check()
+    with pytest.raises(JobsDiffer):
+        reads.field("priority")
+    assert read_of(reads.regroup) == "ctx.job.priority"
 
 
 @pytest.mark.parametrize("entry", [lambda m: m, lambda m: {"seen": [m]}])
 def test_returning_the_metadata_reads_it(entry):
     reads = reads_of({"a": 1}, {"a": 2})
-    with pytest.raises(MetadataDiffers):
+    with pytest.raises(JobsDiffer):
         reads.check([None, entry(reads.metadata())])

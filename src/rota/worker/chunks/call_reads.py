@@ -1,7 +1,7 @@
-"""`ctx.metadata` in a call whose jobs have different metadata. Pure.
+"""What one call reads of its jobs: `ctx.metadata`, and in a middleware the fields of `ctx.job`. Pure.
 
-The call may read each entry that all its jobs share. Any other read ends it, and the splitter calls the task again for
-each group of jobs that agree. So jobs with different metadata share a call for as long as no code depends on it.
+The call may read each entry or field that all its jobs share. Any other read ends it, and the splitter calls the task
+again for each group of jobs that agree. So jobs that differ share a call for as long as no code depends on it.
 """
 
 from collections.abc import Hashable, Iterable, MutableMapping, Sequence
@@ -13,20 +13,33 @@ from rota.queue.payloads.writer import write_result
 from rota.worker.children.child_messages import RunEnded
 
 
-class MetadataDiffers(BaseException):
-    """Ends a call that has read metadata on which its jobs differ. `except Exception` does not catch it."""
+class JobsDiffer(BaseException):
+    """Ends a call that has read a value on which its jobs differ. `except Exception` does not catch it."""
 
 
-def groups_of(jobs: Iterable[ClaimedJob], key: str | None) -> list[list[ClaimedJob]]:
-    """Groups jobs by one entry of their metadata, or by all of it if `key` is None."""
+def groups_of(jobs: Iterable[ClaimedJob], key: str | None, field: str | None = None) -> list[list[ClaimedJob]]:
+    """Groups jobs by a field, or else by one entry of their metadata, or by all of it if `key` is None too."""
     groups: dict[Hashable, list[ClaimedJob]] = {}
     for job in jobs:
-        value = (job.trace or "").partition("\n")[2] if key is None else entry_json(job.trace, key)
-        groups.setdefault(value, []).append(job)
+        groups.setdefault(_value_of(job, key, field), []).append(job)
     return list(groups.values())
 
 
-class MetadataReads:
+def _value_of(job: ClaimedJob, key: str | None, field: str | None) -> Hashable:
+    if field is not None:
+        value: Hashable = getattr(job, field)
+        return value
+    return (job.trace or "").partition("\n")[2] if key is None else entry_json(job.trace, key)
+
+
+def read_of(report: RunEnded) -> str:
+    """Returns the expression whose value has regrouped a call."""
+    if report.regroup_field is not None:
+        return f"ctx.job.{report.regroup_field}"
+    return "ctx.metadata" if report.regroup_key is None else f"ctx.metadata[{report.regroup_key!r}]"
+
+
+class CallReads:
     """The reads of one call.
 
     Attributes:
@@ -52,22 +65,29 @@ class MetadataReads:
         return False
 
     def read(self, key: str | None) -> dict[str, Any]:
-        """Returns metadata in which this entry is right for all jobs. Raises `MetadataDiffers` if there is none."""
+        """Returns metadata in which this entry is right for all jobs. Raises `JobsDiffer` if there is none."""
         if self.differs(key):
             self.record(key)
-            raise MetadataDiffers
+            raise JobsDiffer
         return sent_metadata(self._jobs[0].trace)
 
-    def record(self, key: str | None) -> None:
+    def field(self, name: str) -> Any:
+        """Returns a field that all jobs share. Raises `JobsDiffer` if they do not."""
+        if len(groups_of(self._jobs, None, name)) > 1:
+            self.record(None, field=name)
+            raise JobsDiffer
+        return getattr(self._jobs[0], name)
+
+    def record(self, key: str | None, *, field: str | None = None) -> None:
         """Records a read of something that differs. The first one counts."""
-        self.regroup = self.regroup or RunEnded(regroups=True, regroup_key=key)
+        self.regroup = self.regroup or RunEnded(regroups=True, regroup_key=key, regroup_field=field)
 
     def check(self, entries: Sequence[Any] = ()) -> None:
-        """Raises `MetadataDiffers` again if the call has caught it, or if its entries contain the metadata."""
+        """Raises `JobsDiffer` again if the call has caught it, or if its entries contain the metadata."""
         if self._is_mixed and self.regroup is None and not all(map(_can_store, entries)):
             self.record(None)
         if self.regroup is not None:
-            raise MetadataDiffers
+            raise JobsDiffer
 
 
 def _can_store(entry: Any) -> bool:
@@ -82,7 +102,7 @@ def _can_store(entry: Any) -> bool:
 class _MixedMetadata(MutableMapping[str, Any]):
     """It is no subclass of `dict`, because an encoder written in C would read one without calling its methods."""
 
-    def __init__(self, reads: MetadataReads) -> None:
+    def __init__(self, reads: CallReads) -> None:
         self._reads = reads
 
     def __getitem__(self, key: str) -> Any:
@@ -98,7 +118,7 @@ class _MixedMetadata(MutableMapping[str, Any]):
 
     def _read_all(self, *_args: Any) -> Never:
         self._reads.record(None)
-        raise MetadataDiffers
+        raise JobsDiffer
 
     __iter__ = __len__ = _read_all
     copy = __setitem__ = __delitem__ = __or__ = __ror__ = __ior__ = __repr__ = __reduce_ex__ = _read_all
