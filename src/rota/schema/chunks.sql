@@ -26,7 +26,7 @@ DECLARE
     span          tstzrange;
     running       record;
     aliased       record;
-    by_tenant     jsonb := '{}';
+    by_tenant     jsonb;
     generation    bigint;
     room          bigint := free + prefetch;  -- how many more chunks may start
     tour          integer := 1;         -- 1: the tenants after the last turn, 2: none, 3: those up to it, 4: done
@@ -66,21 +66,7 @@ BEGIN
     pausers := CASE WHEN paused <> '{}' THEN :"schema".pausing_jobs() END;
     paused_queues := :"schema".paused_queues(clock);
     span := (:"schema".served_spans(ARRAY[of_kind], queues, guests, paused_queues, clock))[1];
-    IF counts THEN
-        running := :"schema".count_running(of_kind, tenant_limit IS NOT NULL, clock);
-        room := least(room, fleet_limit - running.jobs);
-        by_tenant := coalesce(running.by_tenant, '{}');
-        generation := running.generation;
-    END IF;
-    IF rate_calls IS NOT NULL THEN
-        SELECT least(room, rate_calls - coalesce(sum(s.jobs), 0)) INTO room
-        FROM :"schema".starts_in_window(of_kind, rate_s, clock) AS s;
-    END IF;
-    IF counts OR rate_calls IS NOT NULL THEN
-        aliased := :"schema".room_with_aliases(of_kind, fleet_limit, tenant_limit IS NOT NULL, rate_calls, rate_s, clock);
-        room := least(room, aliased.room);
-        by_tenant := coalesce(aliased.by_tenant, by_tenant);
-    END IF;
+    :limit_room(of_kind, rate_calls);
 
     is_cut_short := false;
     WHILE room > 0 AND span IS NOT NULL AND cardinality(refused) < 1000 LOOP
@@ -205,18 +191,13 @@ BEGIN
             total_calls := total_calls + 1;
             total_jobs := total_jobs + leased;
             total_bytes := total_bytes + chunk_bytes;
-            by_tenant := by_tenant || jsonb_build_object(whose, coalesce((by_tenant ->> whose)::bigint, 0) + 1);
+            by_tenant := coalesce(by_tenant, '{}')
+                         || jsonb_build_object(whose, coalesce((by_tenant ->> whose)::bigint, 0) + 1);
         END IF;
         served := served || whose;
     END LOOP;
 
-    -- As in claim_limited_jobs.
-    IF counts AND total_jobs > 0 AND (generation IS NULL OR random() * 100 < total_jobs) THEN
-        PERFORM :"schema".begin_generation(of_kind, generation, running.in_use);
-    END IF;
-    IF rate_calls IS NOT NULL AND total_calls > 0 THEN
-        PERFORM :"schema".add_starts(of_kind, rate_s, clock, total_calls);
-    END IF;
+    :record_starts(of_kind, rate_calls, total_jobs, total_calls);
     ripens_in_s := date_part('epoch', first_ripe_at - clock);
     RETURN NEXT;
 END

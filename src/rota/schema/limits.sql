@@ -93,21 +93,9 @@ BEGIN
     by_turns := coalesce(by_turns, false);
     lowest := coalesce(lowest, -2147483648);
     paused := :"schema".paused_tenants(clock);
+    :limit_room(kind, rate_jobs);
     IF counts THEN
-        running := :"schema".count_running(kind, tenant_limit IS NOT NULL, clock);
-        room := least(room, fleet_limit - running.jobs);
-        by_tenant := running.by_tenant;
-        generation := running.generation;
         awaited := CASE WHEN running.awaits THEN :"schema".awaited_beyond_limit(kind, tenant_limit, paused) END;
-    END IF;
-    IF rate_jobs IS NOT NULL THEN
-        SELECT least(room, rate_jobs - coalesce(sum(s.jobs), 0)) INTO room
-        FROM :"schema".starts_in_window(kind, rate_s, clock) AS s;
-    END IF;
-    IF counts OR rate_jobs IS NOT NULL THEN
-        aliased := :"schema".room_with_aliases(kind, fleet_limit, tenant_limit IS NOT NULL, rate_jobs, rate_s, clock);
-        room := least(room, aliased.room);
-        by_tenant := coalesce(aliased.by_tenant, by_tenant);
     END IF;
 
     -- By turns: one job of each tenant from the one behind the last turn on, once around; then equal shares of what is
@@ -193,12 +181,6 @@ BEGIN
         EXIT WHEN NOT by_turns;
     END LOOP;
 
-    -- At random, because a counter would leave a dead row version for each claim.
-    IF counts AND leased > 0 AND (generation IS NULL OR random() * 100 < leased) THEN
-        PERFORM :"schema".begin_generation(kind, generation, running.in_use);
-    END IF;
-    IF rate_jobs IS NOT NULL AND leased > 0 THEN
-        PERFORM :"schema".add_starts(kind, rate_s, clock, leased);
-    END IF;
+    :record_starts(kind, rate_jobs, leased, leased);
 END
 $$;

@@ -179,6 +179,35 @@
               FROM generate_series(k.first, k.last) AS mark),
         ($cursor_ids::uuid[])[k.first:k.last], $queues::text[], coalesce($guests::text[], '{}'), :queue_turns) AS j
 
+-- PL/pgSQL for claim_limited_jobs() and claim_chunks(), under the kind's lock: lowers `room` to what the fleet and rate
+-- limits leave. With `counts`, it also sets `running`, `by_tenant` and `generation`.
+:limit_room(kind, rate) =
+    IF counts THEN
+        running := :"schema".count_running({kind}, tenant_limit IS NOT NULL, clock);
+        room := least(room, fleet_limit - running.jobs);
+        by_tenant := running.by_tenant;
+        generation := running.generation;
+    END IF;
+    IF {rate} IS NOT NULL THEN
+        SELECT least(room, {rate} - coalesce(sum(s.jobs), 0)) INTO room
+        FROM :"schema".starts_in_window({kind}, rate_s, clock) AS s;
+    END IF;
+    IF counts OR {rate} IS NOT NULL THEN
+        aliased := :"schema".room_with_aliases({kind}, fleet_limit, tenant_limit IS NOT NULL, {rate}, rate_s, clock);
+        room := least(room, aliased.room);
+        by_tenant := coalesce(aliased.by_tenant, by_tenant);
+    END IF
+
+-- The end of those functions: counts what they have leased against the limits. A generation begins at random,
+-- because a counter would leave a dead row version for each claim.
+:record_starts(kind, rate, jobs, calls) =
+    IF counts AND {jobs} > 0 AND (generation IS NULL OR random() * 100 < {jobs}) THEN
+        PERFORM :"schema".begin_generation({kind}, generation, running.in_use);
+    END IF;
+    IF {rate} IS NOT NULL AND {calls} > 0 THEN
+        PERFORM :"schema".add_starts({kind}, rate_s, clock, {calls});
+    END IF
+
 -- In refill_slots(): the position of the options for the job j.
 :kind_group =
     width_bucket(array_position(kinds, j.kind), groups)

@@ -1,5 +1,5 @@
 -- Stores which jobs share one call of a chunk task, and since when a job has waited for a newer worker.
--- routines: f86f989a8c
+-- routines: 704ed94bfd
 
 ALTER TABLE :"schema".open_jobs
     ADD COLUMN chunk_id uuid,
