@@ -1,6 +1,7 @@
 """Everyday values that are easy to change on their way. test_value_property.py draws combinations of them."""
 
 import dataclasses
+import itertools
 import time
 from collections import OrderedDict
 from contextlib import suppress
@@ -18,6 +19,7 @@ import rota
 from rota.testing import in_memory
 from tests.integration import loaded
 from tests.integration.queue.values.comparison import differences
+from tests.integration.sites import Site
 
 if TYPE_CHECKING:
     from fractions import Fraction
@@ -269,7 +271,7 @@ BASES = """
 """
 PROVIDER = """
     import dataclasses
-    from bases import Payment, PaymentError
+    from {case}_bases import Payment, PaymentError
 
     @dataclasses.dataclass
     class Declined(Payment):
@@ -284,8 +286,10 @@ PROVIDER = """
     def expire():
         raise CardExpired("expired")
 """
-SHOP = """
-    from bases import Payment, PaymentError
+TASK = """
+    import rota
+    from shop import app
+    from {case}_bases import Payment, PaymentError
     {at_top}
 
     def subclass() -> Payment:
@@ -296,47 +300,67 @@ SHOP = """
         {in_step}
         return provider.expire()
 
-    @app.task(max_tries=1)
+    @app.task(name="{case}", max_tries=1)
     def pay():
         ctx = rota.current()
         try:
             outcome = ctx.step("charge", {step}, raises=PaymentError)
         except PaymentError as error:
             outcome = error
-        from provider import CardExpired, Declined
+        from {case}_provider import CardExpired, Declined
         branch = {{Declined: "Declined", CardExpired: "CardExpired"}}.get(type(outcome), "other")
-        with open("branches", "a") as file:
+        with open("{case}.branches", "a") as file:
             print(branch, file=file)
         ctx.wait("replay")
 """
 LAZY_CLASSES = pytest.mark.parametrize(("step", "name"), [("subclass", "Declined"), ("exception", "CardExpired")])
+IMPORTS = {
+    "lazy": {"at_top": "lazy import {case}_provider as provider", "in_step": ""},
+    "local": {"at_top": "", "in_step": "import {case}_provider as provider"},
+}
 
 
-def replay_in_a_new_worker(site, **parts):
-    """Returns the job's final state, and the branch that each run took after the step."""
-    site.write(BASES, name="bases.py", header="")
-    site.write(PROVIDER, name="provider.py", header="")
-    site.write(SHOP.format(**parts))
-    job = site.run("print(pay.enqueue().id)")
-    assert site.rota("worker", "shop:app", "--burst", **loaded.FRESH).status == 0
-    assert site.rota("jobs", "signal", job, "replay").status == 0
-    site.rota("worker", "shop:app", "--burst", **loaded.FRESH)
-    ((state, _),) = site.outcomes()
-    return state, (site.folder / "branches").read_text().split()
+@pytest.fixture(scope="module")
+def replays(default_server, tmp_path_factory):
+    """Runs a job of each case in one worker, and replays them in another. The cases share no module but the app's.
+
+    Returns by case the job's final state, its error, and the branch that each run took after the step.
+    """
+    with (
+        default_server.database(template=default_server.template()) as dsn,
+        Site(tmp_path_factory.mktemp("replays") / "site", dsn) as site,
+    ):
+        cases = []
+        for (way, imports), step in itertools.product(IMPORTS.items(), ("subclass", "exception")):
+            cases.append(case := f"{way}_{step}")
+            parts = {name: line.format(case=case) for name, line in imports.items()}
+            site.write(BASES, name=f"{case}_bases.py", header="")
+            site.write(PROVIDER.format(case=case), name=f"{case}_provider.py", header="")
+            site.write(TASK.format(case=case, step=step, **parts), name=f"{case}.py", header="")
+        site.write(f"import {', '.join(cases)}")
+        jobs = site.run("".join(f"print({case}.pay.enqueue().id)\n" for case in cases)).split()
+        assert site.rota("worker", "shop:app", "--burst", **loaded.FRESH).status == 0
+        for job in jobs:
+            assert site.rota("jobs", "signal", job, "replay").status == 0
+        site.rota("worker", "shop:app", "--burst", **loaded.FRESH)
+        site.outcomes()
+        return {
+            case: (state, error, (site.folder / f"{case}.branches").read_text().split())
+            for case, state, error in site.sql("SELECT kind, state, last_error FROM rota.jobs")
+        }
 
 
 @LAZY_CLASSES
-def test_a_new_worker_finds_a_class_behind_a_lazy_import(site, step, name):
-    outcome = replay_in_a_new_worker(site, step=step, at_top="lazy import provider", in_step="")
-    assert outcome == ("done", [name, name])
+def test_a_new_worker_finds_a_class_behind_a_lazy_import(replays, step, name):
+    state, _, branches = replays[f"lazy_{step}"]
+    assert (state, branches) == ("done", [name, name])
 
 
 @LAZY_CLASSES
-def test_a_job_fails_instead_of_replaying_the_base_of_a_class_that_cannot_be_found(site, step, name):
+def test_a_job_fails_instead_of_replaying_the_base_of_a_class_that_cannot_be_found(replays, step, name):
     """Nothing has imported the module when the step is replayed, and stored data must not import it."""
-    outcome = replay_in_a_new_worker(site, step=step, at_top="", in_step="import provider")
-    assert outcome == ("failed", [name])
-    ((error,),) = site.sql("SELECT last_error FROM rota.jobs")
+    state, error, branches = replays[f"local_{step}"]
+    assert (state, branches) == ("failed", [name])
     assert name in error
 
 
