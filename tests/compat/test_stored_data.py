@@ -2,6 +2,7 @@
 
 import signal
 
+import psycopg
 import pytest
 
 import rota
@@ -32,7 +33,10 @@ def test_an_upgrade_keeps_every_row(site):
     )
 
     def rows():
-        return {table: sorted(site.sql(f"SELECT ({names})::text FROM rota.{table}")) for table, names in columns}
+        with psycopg.connect(site.dsn) as conn:
+            return {
+                table: sorted(conn.execute(f"SELECT ({names})::text FROM rota.{table}")) for table, names in columns
+            }
 
     before = rows()
     site.json("migrate", "up")
