@@ -5,11 +5,15 @@ It replaces lazy imports and unpacking in comprehensions. `backports.py` is the 
 
 import ast
 import copy
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 from tests.pages import ROOT
+
+MAYBE_NEW_SYNTAX = re.compile(r"\blazy\s+(?:import|from)\b|[\[({](?:\s|#.*+)*+\*")
+"""A lazy import, or a star after an opening bracket. Most modules have neither, and need not be parsed."""
 
 
 def write_translation(folder: Path) -> None:
@@ -23,6 +27,8 @@ def write_translation(folder: Path) -> None:
 
 def translated(source: str, filename: str) -> str:
     """Returns a module for Python 3.14. Its tracebacks have the line numbers of the original."""
+    if not MAYBE_NEW_SYNTAX.search(source):
+        return source
     lines = source.encode().split(b"\n")  # The columns of a node count bytes.
     nodes = sorted(_new_syntax(ast.parse(source, filename)), key=lambda node: (node.lineno, node.col_offset))
     for node in reversed(nodes):
