@@ -1,6 +1,7 @@
 """The stored data of each release opens with that release's grants, through every way to migrate."""
 
 import asyncio
+import functools
 
 import psycopg
 import pytest
@@ -71,6 +72,22 @@ def site(default_server, dsn):
         conn.execute(drop_roles("past"))
 
 
+@pytest.fixture(scope="module")
+def replay_of(default_server, tmp_path_factory):
+    """Returns the dump and the privileges of a new database with the history since a release. All ways share them."""
+
+    @functools.cache
+    def replay(version):
+        with default_server.database() as dsn, psycopg.connect(dsn, autocommit=True) as conn:
+            replayed = site_at(default_server, dsn)
+            command.upgrade(project_since(replayed, version, tmp_path_factory.mktemp("replay")).config, "head")
+            expected = replayed.dump("--no-privileges"), set(conn.execute(PRIVILEGES))
+            conn.execute(drop_roles("past"))
+        return expected
+
+    return replay
+
+
 @pytest.mark.parametrize(
     ("version", "way"),
     [
@@ -79,14 +96,8 @@ def site(default_server, dsn):
         for way in WAYS
     ],
 )
-def test_an_upgraded_database_equals_a_new_one_with_the_same_history(site, tmp_path, version, way):
-    (tmp_path / "replay").mkdir()
-    with site.server.database() as dsn, psycopg.connect(dsn, autocommit=True) as conn:
-        replayed = site_at(site.server, dsn)
-        command.upgrade(project_since(replayed, version, tmp_path / "replay").config, "head")
-        expected = replayed.dump("--no-privileges"), set(conn.execute(PRIVILEGES))
-        conn.execute(drop_roles("past"))
-
+def test_an_upgraded_database_equals_a_new_one_with_the_same_history(site, tmp_path, replay_of, version, way):
+    expected = replay_of(version)
     install_release(site.admin, version, with_data=True)
     with psycopg.connect(site.admin, autocommit=True) as conn:
         conn.execute(released_grants(version, "past"))
