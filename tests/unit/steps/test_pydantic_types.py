@@ -10,11 +10,7 @@ from typing import Annotated, Literal
 
 import pydantic
 import pytest
-from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
-from langgraph.graph import MessagesState
 from pydantic import AfterValidator, AnyUrl, BaseModel, Field, PlainSerializer, PlainValidator, SecretStr
-from pydantic_ai import Agent, AgentRunResult
-from pydantic_ai import messages as ai
 
 import rota
 from rota.steps.results import decoder_of, misfit, signature_of
@@ -54,22 +50,52 @@ class Link:
 
 Pet = Annotated[Cat | Dog, Field(discriminator="kind")]
 Span = Annotated[range, PlainValidator(lambda ends: range(*ends)), PlainSerializer(lambda one: [one.start, one.stop])]
-RESPONSE = ai.ModelResponse([ai.TextPart("Wait"), ai.ToolCallPart("find", {"order": 7}), ai.ThinkingPart("Hm")])
-HISTORY = [
-    ai.ModelRequest([ai.UserPromptPart("Hi")]),
-    RESPONSE,
-    ai.ModelRequest([ai.ToolReturnPart("find", {"cents": 5})]),
-]
-CHAT = [
-    HumanMessage("Hi"),
-    AIMessage("", tool_calls=[{"name": "find", "args": {"order": 7}, "id": "1"}]),
-    ToolMessage("Found", tool_call_id="1"),
-]
+
+
+# The libraries are imported in functions, because every process of a run collects this file and only one runs it.
+def response():
+    from pydantic_ai import messages as ai
+
+    parts = [ai.TextPart("Wait"), ai.ToolCallPart("find", {"order": 7}), ai.ThinkingPart("Hm")]
+    return ai.ModelResponse, ai.ModelResponse(parts)
+
+
+def history():
+    from pydantic_ai import messages as ai
+
+    return list[ai.ModelMessage], [
+        ai.ModelRequest([ai.UserPromptPart("Hi")]),
+        response()[1],
+        ai.ModelRequest([ai.ToolReturnPart("find", {"cents": 5})]),
+    ]
+
+
+def optional_history():
+    annotation, value = history()
+    return annotation | None, value
+
+
+def messages():
+    from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
+
+    return list[BaseMessage], [
+        HumanMessage("Hi"),
+        AIMessage("", tool_calls=[{"name": "find", "args": {"order": 7}, "id": "1"}]),
+        ToolMessage("Found", tool_call_id="1"),
+    ]
+
+
+def graph_state():
+    from langgraph.graph import MessagesState
+
+    return MessagesState, {"messages": messages()[1]}
+
+
 EVERYWHERE = {
-    "response": (ai.ModelResponse, RESPONSE),
-    "history": (list[ai.ModelMessage], HISTORY),
-    "optional history": (list[ai.ModelMessage] | None, HISTORY),
-    "graph state": (MessagesState, {"messages": CHAT}),
+    "response": response,
+    "history": history,
+    "optional history": optional_history,
+    "graph state": graph_state,
     "union with an alias": (list[Pet], [Cat(petName="Tom"), Dog()]),
     "bytes": (list[Photo | Note], [Photo(b"\xfb\xff\0"), Note(b"abcd"), Note(b"\xff")]),
 }
@@ -79,9 +105,13 @@ OF_STEPS = {
     "standard classes": (tuple[deque[int], IPv4Address, Fraction], (deque([1]), IPv4Address(1), Fraction(1, 3))),
     "classes with the same fields": (list[Photo | Scan], [Scan(b"a")]),
     "validator in a union": (list[Pet | Annotated[int, AfterValidator(lambda n: 2 * n)]], [1]),
-    "base class": (list[BaseMessage], CHAT),
+    "base class": messages,
 }
-IMAGE = ai.ImageUrl("https://example.com/a.png")
+
+
+def annotation_and_value(name):
+    case = (EVERYWHERE | OF_STEPS)[name]
+    return case() if callable(case) else case
 
 
 async def step_results(annotation, value):
@@ -102,18 +132,23 @@ async def step_results(annotation, value):
 
 @pytest.mark.parametrize("case", EVERYWHERE | OF_STEPS)
 async def test_a_step_returns_its_value_in_every_run(case):
-    annotation, value = (EVERYWHERE | OF_STEPS)[case]
+    annotation, value = annotation_and_value(case)
     assert await step_results(annotation, value) == [value, value]
 
 
 async def test_a_step_returns_a_file_of_a_model():
+    from pydantic_ai import messages as ai
+
     file = ai.BinaryContent(b"\xfb\xff\0", media_type="image/png")
     _, replayed = await step_results(ai.ModelResponse, ai.ModelResponse([ai.FilePart(file)]))
     assert [(one.data, one.identifier) for one in replayed.files] == [(file.data, file.identifier)]
 
 
 async def test_a_class_that_is_recognized_by_a_computed_field_is_restored():
-    history = [ai.ModelRequest([ai.ToolReturnPart("draw", ["See", IMAGE])])]
+    from pydantic_ai import messages as ai
+
+    image = ai.ImageUrl("https://example.com/a.png")
+    history = [ai.ModelRequest([ai.ToolReturnPart("draw", ["See", image])])]
     app = rota.App()
 
     @app.task
@@ -123,11 +158,13 @@ async def test_a_class_that_is_recognized_by_a_computed_field_is_restored():
     with in_memory(app) as queue:
         job = await chat.aenqueue(history)
         await queue.drain()
-        assert await app.result(job) == IMAGE.url
-    assert [one.return_value.url for one in await step_results(ai.ToolReturn, ai.ToolReturn(IMAGE))] == [IMAGE.url] * 2
+        assert await app.result(job) == image.url
+    assert [one.return_value.url for one in await step_results(ai.ToolReturn, ai.ToolReturn(image))] == [image.url] * 2
 
 
 async def test_a_step_returns_a_whole_run_of_an_agent():
+    from pydantic_ai import Agent, AgentRunResult
+
     run = await Agent("test").run("Hi")
     _, replayed = await step_results(AgentRunResult[str], run)
     assert (replayed.output, replayed.all_messages()) == (run.output, run.all_messages())
@@ -136,7 +173,7 @@ async def test_a_step_returns_a_whole_run_of_an_agent():
 @pytest.mark.parametrize("case", EVERYWHERE)
 @pytest.mark.slow
 async def test_a_value_passes_through_arguments_signals_messages_and_results(case):
-    annotation, value = EVERYWHERE[case]
+    annotation, value = annotation_and_value(case)
     app, seen = rota.App(), []
 
     @app.task
