@@ -146,6 +146,9 @@ async def fan_out(numbers: list[int]):
 
 @app.middleware
 def guard(ctx):
-    if "guarded" in ctx.metadata and "secret" in ctx.job.payload:
+    metadata = ctx.metadata
+    if "guarded" in metadata and "secret" in ctx.job.payload:
         raise rota.Fail(f"blocked {ctx.id}")
     yield
+    if "checked" in metadata and "-1" in ctx.job.payload:
+        raise rota.Fail(f"rejected {ctx.id}")

@@ -304,6 +304,14 @@ def test_a_middleware_checks_each_job_of_a_chunk(shared, place):
     shared.log.says("ctx.job.payload")
 
 
+@pytest.mark.parametrize("place", PLACES)
+def test_a_read_after_yield_does_not_repeat_the_call(shared, place):
+    jobs = Jobs(shared, f"{place}_8", ["ok"] * 3, traces=['\n{"checked": true}'] * 3)
+    assert jobs.ends()[::2] == [done(), done()]
+    assert jobs.rows("state, last_error")[1] == ("failed", f"rejected {jobs.ids[1]}")
+    assert jobs.calls() == [[0, 1, 2]]
+
+
 @pytest.mark.parametrize("place", ["in_loop", "in_child"])
 def test_only_the_job_with_an_unknown_argument_waits_for_a_newer_worker(shared, place):
     payloads = [json.dumps({"item": {"do": "ok", "key": "-"}, **more}) for more in ({}, {"new": 1})]

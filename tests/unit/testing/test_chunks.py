@@ -186,6 +186,45 @@ def test_a_middleware_sees_the_fields_of_each_job(app, field, users, catches):
     assert calls == ([others] if others and field in {"priority", "max_tries"} else [[user] for user in others])
 
 
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("read", ["field", "metadata", "current"])
+@pytest.mark.parametrize(("rejected", "calls"), [("", ["abc"]), ("b", ["abc"]), ("a", ["abc", "ab", "c", "a", "b"])])
+def test_a_read_after_yield_sees_each_job_and_neither_repeats_nor_loses_writes(app, read, is_async, rejected, calls):
+    called, pending, committed, seen = [], [], [], []
+    user_of = {
+        "field": lambda ctx: ctx.job.payload[-3],
+        "metadata": lambda ctx: ctx.metadata["user"],
+        "current": lambda _: rota.current().job.payload[-3],
+    }[read]
+
+    @app.middleware
+    def in_a_transaction(ctx):
+        pending.clear()
+        result = yield
+        if user_of(ctx) == rejected:
+            raise rota.Fail("rejected")
+        seen.append((user_of(ctx), result[0]))
+        committed.extend(pending)
+
+    def send(users: list[str]) -> list[str]:
+        called.append("".join(users))
+        pending.extend(users)
+        return [user.upper() for user in users]
+
+    async def send_async(users: list[str]) -> list[str]:
+        return send(users)
+
+    task = app.chunk_task(send_async if is_async else send)
+    with in_memory(app) as queue:
+        jobs = {user: task.using(metadata={"user": user}).enqueue(user) for user in "abc"}
+        queue.sync.drain()
+        done = {user: app.sync.result(job) for user, job in jobs.items() if queue.job(job.id).state == "done"}
+    assert done == {user: user.upper() for user in "abc" if user != rejected}
+    assert sorted(seen) == list(done.items())
+    assert all(committed.count(user) == 1 for user in done)
+    assert called == calls
+
+
 def test_a_middleware_that_reads_only_shared_fields_keeps_the_chunk_whole(app):
     calls = []
 

@@ -44,6 +44,8 @@ class CallReads:
 
     Attributes:
         regroup: How the call ends, once it has read something that differs. It counts even if the exception is caught.
+        has_returned: Whether only middleware is left to run. A read then gets the first job's value, and ends nothing.
+        saw_only_first: Whether such a read has hidden the values of other jobs. See `chunk_middleware.py`.
     """
 
     def __init__(self, jobs: Sequence[ClaimedJob]) -> None:
@@ -51,11 +53,12 @@ class CallReads:
         self._is_mixed = False
         self._shared: set[str | None] = set()
         self.regroup: RunEnded | None = None
+        self.has_returned = self.saw_only_first = False
 
     def metadata(self) -> Any:
         """Returns the value of `ctx.metadata`. It is a plain dict if the jobs have the same metadata."""
         self._is_mixed = self._is_mixed or self.differs(None)
-        return _MixedMetadata(self) if self._is_mixed else self.read(None)
+        return _MixedMetadata(self) if self._is_mixed and not self.has_returned else self.read(None)
 
     def differs(self, key: str | None) -> bool:
         """Returns whether the jobs differ on an entry, or on any if `key` is None."""
@@ -67,16 +70,21 @@ class CallReads:
     def read(self, key: str | None) -> dict[str, Any]:
         """Returns metadata in which this entry is right for all jobs. Raises `JobsDiffer` if there is none."""
         if self.differs(key):
-            self.record(key)
-            raise JobsDiffer
+            self._read_differing(key)
         return sent_metadata(self._jobs[0].trace)
 
     def field(self, name: str) -> Any:
         """Returns a field that all jobs share. Raises `JobsDiffer` if they do not."""
         if len(groups_of(self._jobs, None, name)) > 1:
-            self.record(None, field=name)
-            raise JobsDiffer
+            self._read_differing(None, field=name)
         return getattr(self._jobs[0], name)
+
+    def _read_differing(self, key: str | None, *, field: str | None = None) -> None:
+        if self.has_returned:
+            self.saw_only_first = True
+            return
+        self.record(key, field=field)
+        raise JobsDiffer
 
     def record(self, key: str | None, *, field: str | None = None) -> None:
         """Records a read of something that differs. The first one counts."""

@@ -57,6 +57,12 @@ def test_any_other_use_reads_all_entries(use):
     assert read_of(reads.regroup) == "ctx.metadata"
 
 
+def test_after_the_task_has_returned_a_read_gets_the_first_value():
+    reads = reads_of({"a": 1}, {"a": 2})
+    reads.has_returned = True
+    assert (reads.metadata(), reads.saw_only_first, reads.regroup) == ({"a": 1}, True, None)
+
+
 def test_only_a_field_that_differs_ends_the_call():
     reads = CallReads([structs.replace(claimed(), priority=priority, tenant="acme") for priority in (1, 2)])
     assert reads.field("tenant") == "acme"

@@ -1,6 +1,6 @@
 """Wraps a handler's call in the app's middleware."""
 
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from contextvars import copy_context
 from dataclasses import replace
 from functools import partial
@@ -13,6 +13,7 @@ from rota.worker.handlers.handler import AROUND, Handler
 from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.hooks.calls import BlockingCall, HookCall, RunOnLoop, run_without_loop, set_changed
 from rota.worker.io.hooks.registry import Hook
+lazy from rota.worker.io.hooks.chunk_middleware import call_chunk
 
 SLOW_S: Final = 10.0
 """A step of a middleware that takes this long is logged, or one that takes half of its job's lease or timeout."""
@@ -46,10 +47,18 @@ def with_middleware(handler: Handler, middleware: Sequence[Hook], *, run: RunOnL
     return replace(handler, call=wrapped)
 
 
-async def call_with_middleware(
-    handler: Handler, middleware: Sequence[Hook], context: Context, payload: Any, *, run: RunOnLoop | None = None
-) -> Any:
+def call_with_middleware(
+    handler: Handler, middleware: Sequence[Hook], context: Any, payload: Any, *, run: RunOnLoop | None = None
+) -> Coroutine[Any, Any, Any]:
     """Calls a handler inside the middleware, and returns the result. With `run`, only an async handler suspends."""
+    if context.job._chunk is None:
+        return _call(middleware, run, handler, context, payload)
+    return call_chunk(partial(_call, middleware, run), handler, context, payload)
+
+
+async def _call(
+    middleware: Sequence[Hook], run: RunOnLoop | None, handler: Handler, context: Context, payload: Any
+) -> Any:
     slow_s = min(SLOW_S, handler.kind.lease_s / 2, (context.job.timeout_s or handler.kind.timeout_s or 2 * SLOW_S) / 2)
     outside = copy_context()
     entered: list[HookCall] = []
