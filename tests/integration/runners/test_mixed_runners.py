@@ -74,6 +74,11 @@ async def timed_step(ctx, payload):
 TONE = ["-f", "lavfi", "-i", "sine=duration=0.1", "-f", "null", "-"]
 BAD = ["-f", "lavfi", "-i", "sine=duration=0.1", "-map", "0:v", "-f", "null", "-"]
 NEW = ["-f", "lavfi", "-i", "testsrc=duration=0.1", "-vf", "mpdecimate=keep=2", "-f", "null", "-"]
+SCRIPT = """#!/bin/bash
+if [ "$*" = -version ]; then {ffmpeg} -version; echo {build}; exit; fi
+{script}
+exec {ffmpeg} "$@"
+"""
 
 
 class Pool:
@@ -123,6 +128,16 @@ async def pool_of(dsn, folder):
             yield Pool(fabric, app, database, str(await Devices(database).new_credential()))
 
 
+def scripted_ffmpeg(folder, script=""):
+    """Returns the folder of an ffmpeg that runs a bash script first. Each folder name is a build of its own."""
+    tools = find_tools()
+    folder.mkdir()
+    (folder / "ffprobe").symlink_to(tools.ffprobe)
+    (folder / "ffmpeg").write_text(SCRIPT.format(ffmpeg=tools.ffmpeg, build=folder.name, script=script))
+    (folder / "ffmpeg").chmod(0o755)
+    return str(folder)
+
+
 async def test_a_stop_uses_no_try_and_bad_input_fails_once_each_build_has_refused_it(migrated_dsn, tmp_path):
     async with pool_of(migrated_dsn, tmp_path) as pool:
         pool.worker()
@@ -140,18 +155,19 @@ async def test_a_stop_uses_no_try_and_bad_input_fails_once_each_build_has_refuse
         await pool.until("bool_and(tries = 1) FROM rota.steps")
 
         for builds in (1, 2):
+            if builds == 2:
+                await pool.runner("other", ROTA_FFMPEG=scripted_ffmpeg(tmp_path / "other"))
             job = await pool.app.enqueue("plain", {"argv": BAD, "wrap": True})
             with pytest.raises(rota.JobFailed, match="bad upload"):
                 await pool.result(job)
             runners, credits = await pool.sessions(job)
             assert len(runners) == len(set(runners)) == builds and credits == 1
-            await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id, stopped_at = NULL")
         assert await pool.result(await pool.app.enqueue("in_step", {"argv": BAD})) == "refused"
         job = await pool.app.enqueue("renamed", {"argv": BAD})
         with pytest.raises(rota.JobFailed, match="ProgramFailed"):
             await pool.result(job)
         runners, credits = await pool.sessions(job)
-        assert sorted(runners) == ["one", "two"] and credits == 1
+        assert sorted(runners) in (["one", "other"], ["other", "two"]) and credits == 1
         assert await pool.database.fetch("SELECT FROM rota.failing_machines") == []
 
 
@@ -197,22 +213,12 @@ async def test_input_that_needs_a_newer_ffmpeg_waits_for_it_while_it_is_connecte
         assert await pool.database.fetch("SELECT FROM rota.failing_machines") == []
 
 
-def hanging_ffmpeg(folder):
-    tools = find_tools()
-    folder.mkdir()
-    (folder / "ffprobe").symlink_to(tools.ffprobe)
-    (folder / "ffmpeg").write_text(
-        f'#!/bin/sh\ncase "$*" in *sine*) exec /bin/sleep 600;; esac\nexec {tools.ffmpeg} "$@"\n'
-    )
-    (folder / "ffmpeg").chmod(0o755)
-    return str(folder)
-
-
 @pytest.mark.ci
 async def test_a_hang_counts_however_it_is_ended_but_a_deployment_does_not(migrated_dsn, tmp_path):
     async with pool_of(migrated_dsn, tmp_path) as pool:
         worker = pool.worker()
-        await pool.runner("hangs", ROTA_FFMPEG=hanging_ffmpeg(tmp_path / "bin"), ROTA_RUNNER_SLOTS="5")
+        hanging = scripted_ffmpeg(tmp_path / "bin", 'case "$*" in *sine*) exec /bin/sleep 600;; esac')
+        await pool.runner("hangs", ROTA_FFMPEG=hanging, ROTA_RUNNER_SLOTS="5")
         cases = [
             ("timed", {}),
             ("leased", {}),

@@ -5,8 +5,7 @@ import signal
 
 import pytest
 
-from rota.runners.media.io.tools import find_tools
-from tests.integration.runners.test_mixed_runners import pool_of
+from tests.integration.runners.test_mixed_runners import pool_of, scripted_ffmpeg
 
 PROGRAM = """
 import asyncio, collections, contextlib, pathlib, uuid, rota
@@ -242,22 +241,16 @@ async def outlives_its_runner(ctx, s):
         await asyncio.sleep(0.05)
     return (await s.read("a")).decode()
 """
-SCRIPT = """#!/bin/bash
+SCRIPT = """
 case "$*" in *{refused}*) echo "Decoder not found" >&2; exit 1;; esac
 set -- "${{@//differs/{name}}}"
 set -- "${{@//unique/$SRANDOM}}"
-exec {ffmpeg} "${{@//duration=3/duration={length}}}"
+set -- "${{@//duration=3/duration={length}}}"
 """
 
 
 def ffmpeg_of(folder, *, refused, length):
-    tools = find_tools()
-    folder.mkdir()
-    (folder / "ffprobe").symlink_to(tools.ffprobe)
-    script = SCRIPT.format(refused=refused, name=folder.name, ffmpeg=tools.ffmpeg, length=length)
-    (folder / "ffmpeg").write_text(script)
-    (folder / "ffmpeg").chmod(0o755)
-    return str(folder)
+    return scripted_ffmpeg(folder, SCRIPT.format(refused=refused, name=folder.name, length=length))
 
 
 @pytest.fixture
@@ -270,7 +263,6 @@ async def pool(migrated_dsn, tmp_path):
                 "new", ROTA_FFMPEG=ffmpeg_of(tmp_path / "new", refused="needs-old", length=3), ROTA_RUNNER_SLOTS="2"
             ),
         )
-        await pool.database.fetch("UPDATE rota.runner_connections SET build = runner_id")
         yield pool
 
 
