@@ -225,6 +225,68 @@ def test_a_read_after_yield_sees_each_job_and_neither_repeats_nor_loses_writes(a
     assert called == calls
 
 
+@pytest.mark.parametrize("raised_in", ["task", "guard", "commit"])
+def test_a_middleware_suppresses_an_exception_only_for_the_job_that_causes_it(app, raised_in):
+    def check(place, users):
+        if place == raised_in and "c" in users:
+            raise ValueError("bad user")
+
+    @app.middleware
+    def fall_back(_ctx):
+        try:
+            yield
+        except ValueError:
+            return ["fallback"]
+
+    @app.middleware
+    def inner(ctx):
+        users = [payload["item"] for payload in ctx.payload]
+        check("guard", users)
+        yield
+        check("commit", users)
+
+    @app.middleware
+    def ignore_errors_of_the_task(_ctx):
+        with suppress(KeyError):
+            yield
+
+    @app.chunk_task(max_tries=1)
+    def send(users: list[str]) -> list[str | None]:
+        check("task", users)
+        return [{"a": "A", "b": "B", "c": "C"}[user] for user in users]
+
+    with in_memory(app) as queue:
+        jobs = [send.enqueue(user) for user in "adbc"]
+        queue.sync.drain(for_s=100)
+        assert [app.sync.result(job) for job in jobs] == ["A", None, "B", "fallback"]
+
+
+@pytest.mark.parametrize("refusal", [rota.Fail("no quota"), rota.Snooze(1), ValueError("no quota"), None])
+def test_a_guard_cannot_refuse_a_job_whose_call_has_returned(app, refusal):
+    calls = []
+
+    @app.middleware
+    def guard_and_audit(ctx):
+        if calls and refusal is None:
+            return
+        if calls:
+            raise refusal
+        yield
+        ctx.log.info("sent", job=str(ctx.id))
+
+    @app.chunk_task
+    def send(users: list[str]) -> list[str | rota.Fail]:
+        calls.append(users)
+        return [rota.Fail("unknown") if user == "c" else user.upper() for user in users]
+
+    with in_memory(app) as queue:
+        jobs = [send.enqueue(user) for user in "abc"]
+        assert states(queue.sync.drain()) == ["done", "done", "failed"]
+        assert app.sync.result(jobs[1]) == "B"
+        assert app.sync.status(jobs[2]).error == "unknown"
+    assert calls == [["a", "b", "c"]]
+
+
 def test_a_middleware_that_reads_only_shared_fields_keeps_the_chunk_whole(app):
     calls = []
 

@@ -47,25 +47,29 @@ async def call_chunk(wrapped: _Wrapped, handler: Handler, context: ChunkContext,
     entries = [entries_of(value, len(jobs))[0]]
     for job, payload, result in zip(jobs[1:], payloads[1:], results[1:], strict=True):
         alone = ChunkContext(call_job([job], handler.kind), [payload], context._host)
-        entries.append(await _entry_of(wrapped, _returning(result, handler), alone))
+        entries.append(await _repeat(wrapped, handler, alone, result))
     return entries
 
 
-def _returning(result: Any, handler: Handler) -> Handler:
-    """Returns a handler that only returns this result."""
+async def _repeat(wrapped: _Wrapped, handler: Handler, context: ChunkContext, result: list[Any] | None) -> Any:
+    """Returns the entry that the middleware makes of one job's result. An exception affects only that job."""
+    has_yielded = False
 
-    async def call_async(*_args: Any) -> Any:
+    def call(*_args: Any) -> Any:
+        nonlocal has_yielded
+        has_yielded = True
         return result
 
-    return replace(handler, call=call_async if handler.is_async else lambda *_args: result)
+    async def call_async(*_args: Any) -> Any:
+        return call()
 
-
-async def _entry_of(wrapped: _Wrapped, handler: Handler, context: ChunkContext) -> Any:
-    """Returns what the middleware makes of one job's result. An exception affects only that job."""
     token = CURRENT.set(context)
     try:
-        return entries_of(await wrapped(handler, context, context.payload), 1)[0]
+        value = await wrapped(replace(handler, call=call_async if handler.is_async else call), context, context.payload)
+        entry = entries_of(value, 1)[0]
     except Exception as error:
-        return error
+        entry = error
     finally:
         CURRENT.reset(token)
+    # The guards have let the call pass. It is too late for one of them to keep the job from running.
+    return entry if has_yielded else entries_of(result, 1)[0]

@@ -95,8 +95,7 @@ async def _call(
         step = await call.finish(value, error)
         if step.error is not None:
             value, error = None, step.error
-        elif error is None or isinstance(error, Exception):
-            # Anything else stops the job, as a cancellation does, and cannot be suppressed.
+        elif error is None or _can_suppress(error, context):
             value, error = value if step.value is None else step.value, None
     if error is None and not isinstance(value, (Fail, Retry)):
         return value
@@ -107,6 +106,15 @@ async def _call(
     if error is None:
         return value
     raise error
+
+
+def _can_suppress(error: BaseException, context: Context) -> bool:
+    """Returns whether a middleware that catches this error makes the job succeed.
+
+    Anything but an `Exception` stops the job, as a cancellation does. A failed call with several jobs must be split,
+    or the healthy ones would succeed without their work.
+    """
+    return isinstance(error, Exception) and not context._has_several_jobs()
 
 
 def _did_not_yield(hook: Hook) -> NotNow:

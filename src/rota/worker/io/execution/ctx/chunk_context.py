@@ -109,6 +109,9 @@ class ChunkContext(_CallContext):
         """The metadata of all jobs of the call. Reading an entry on which they differ ends the call."""
         return cast("dict[str, Any]", self._reads.metadata())
 
+    def _has_several_jobs(self) -> bool:
+        return len(self._whole.job._chunk or ()) > 1
+
     def enqueue(self, *_args: Any, **_options: Any) -> Never:
         """Refuses a follow-up job."""
         raise _refusal(self.job.kind, "ctx.enqueue", "Enqueue the job with its task's enqueue or aenqueue.")

@@ -206,6 +206,10 @@ class Context(StepCalls):
             self._host.add_follow_up(self._in_same_database(current.jobs[0]))
         return _DONE
 
+    def _has_several_jobs(self) -> bool:
+        """Returns whether this is a chunk task's call with more than one item."""
+        return False
+
     def _is_in_task(self) -> bool:
         """Returns False in the worker's middleware, which runs once for each run, and in a task without a job."""
         return self.job.id.int != 0 and not getattr(self, "_in_middleware", False)
