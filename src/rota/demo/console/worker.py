@@ -5,7 +5,6 @@ It takes its settings from that JSON file, and reads no others.
 
 import asyncio
 import os
-import signal
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -13,16 +12,13 @@ from pathlib import Path
 import msgspec
 
 from rota.demo.console.shop import make_app
-from rota.io.logs import log
+from rota.demo.workers import work
 from rota.settings import Settings
 
 
 async def main(settings: Settings, partner: str) -> None:
     """Runs jobs until SIGTERM."""
-    log.setup(settings)
-    worker = make_app(settings, partner=partner).worker(ends_process=True)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.stop)
-    await worker.run()
+    await work(make_app(settings, partner=partner))
 
 
 if __name__ == "__main__":

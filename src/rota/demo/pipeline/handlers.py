@@ -13,8 +13,6 @@ from rota.worker.io.execution.ctx.context import Context
 PIPELINE: Final = "pipeline"
 PART: Final = "part"
 APPROVAL: Final = "approval"
-LEASE_S: Final = 5.0
-"""Short, so that the jobs of a killed worker continue without a long wait."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,11 +26,11 @@ def make_app(settings: Settings, editor: Editor) -> App:
     """Builds the application with its handlers."""
     app = App(settings=settings)
 
-    @app.job(PART, limit=1, lease_s=LEASE_S, heartbeat_s=1, max_tries=10, retry=Fixed(0.5))
+    @app.job(PART, limit=1, heartbeat_s=1, max_tries=10, retry=Fixed(0.5))
     async def encode_part(ctx: Context, part: Part) -> Part:
         return await ctx.step("encode", editor.encode, part)
 
-    @app.job(PIPELINE, limit=1, lease_s=LEASE_S, heartbeat_s=1, max_tries=10, retry=Fixed(0.5))
+    @app.job(PIPELINE, limit=1, heartbeat_s=1, max_tries=10, retry=Fixed(0.5))
     async def pipeline(ctx: Context, source: Video) -> str | Cancelled:
         parts = await ctx.step("split", editor.split, source)
         children = [await ctx.spawn(f"part-{n}", encode_part, part) for n, part in enumerate(parts, start=1)]

@@ -19,7 +19,7 @@ from rich.console import Console
 from rota.app import App
 from rota.demo.files import check_input, printable_path, remove_leftovers
 from rota.demo.pipeline.evidence import CallLog
-from rota.demo.pipeline.handlers import APPROVAL, LEASE_S, PART, PIPELINE, Approval, make_app
+from rota.demo.pipeline.handlers import APPROVAL, PART, PIPELINE, Approval, make_app
 from rota.demo.pipeline.report import check_steps, check_video
 from rota.demo.pipeline.video import PUBLISHED, WORK, Editor, Video
 from rota.demo.progress import ProgressLine
@@ -154,7 +154,7 @@ class _Scenario:
             if call.killed and call.job_id in self.names and self._is_new(call):
                 self.print(
                     f"Killed {call.worker} with SIGKILL during the step {call.step!r} of {self.names[call.job_id]}. "
-                    f"That job continues at the latest when its lease of {LEASE_S:g} s has expired."
+                    "That job continues on another worker."
                 )
 
     def _is_new(self, event: object) -> bool:

@@ -15,11 +15,10 @@ from pathlib import Path
 from msgspec import structs
 
 from rota.demo.ffmpeg_run import OnProgress
-from rota.demo.media import pick_video_encoder
 from rota.demo.pipeline.evidence import Call, CallLog
 from rota.demo.pipeline.handlers import make_app
 from rota.demo.pipeline.video import Editor
-from rota.io.logs import log
+from rota.demo.workers import RECOVERY_S, work
 from rota.runners.media.io.tools import Tools
 from rota.settings import Settings
 from rota.worker.io.execution.current import current
@@ -43,15 +42,10 @@ def observe(worker: str, calls: CallLog, deadly: Collection[str]) -> OnProgress:
 
 async def main(name: str, dsn: str, folder: str, ffmpeg: str, ffprobe: str, *deadly: str) -> None:
     """Runs jobs until SIGTERM."""
-    settings = Settings(dsn=dsn, poll_s=0.5, stop_grace_s=1, log_format="text")
-    log.setup(settings)
+    settings = Settings(dsn=dsn, poll_s=0.5, stop_grace_s=1, recovery_s=RECOVERY_S, log_format="text")
     tools = Tools(ffmpeg=Path(ffmpeg), ffprobe=Path(ffprobe))
-    # The first command also starts the fork server. Run one now, so that this does not use up a job's short lease.
-    await pick_video_encoder(tools)
     editor = Editor(Path(folder), tools, partial(observe, name, CallLog(Path(folder)), deadly))
-    worker = make_app(settings, editor).worker(ends_process=True)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.stop)
-    await worker.run()
+    await work(make_app(settings, editor))
 
 
 if __name__ == "__main__":

@@ -18,8 +18,6 @@ from rota.worker.io.execution.ctx.context import Context
 
 KINDS: Final = ("probe", "contact_sheet", "loudness", "transcode", "waveform")
 SUFFIXES: Final = {"contact_sheet": ".jpg", "transcode": ".mp4", "waveform": ".png"}
-LEASE_S: Final = 5.0
-"""Short, so that the jobs of a killed worker are retried without a long wait."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +50,7 @@ def make_app(settings: Settings, *, tools: Tools) -> App:
                 # A retry would not make the file readable.
                 return Fail(str(error))
 
-        app.job(kind, limit=1, lease_s=LEASE_S, heartbeat_s=1.0, retry=Fixed(1.0))(handler)
+        app.job(kind, limit=1, heartbeat_s=1.0, retry=Fixed(1.0))(handler)
 
     register("probe", lambda job, report: probing.probe(job.path, tools=tools, progress=report))
     register("contact_sheet", lambda job, report: media.contact_sheet(job.path, job.out, tools=tools, progress=report))

@@ -205,9 +205,7 @@ def _kill_one(rows: Sequence[JobRow], *, workers: Mapping[str, str], tree: Proce
     os.kill(pid, signal.SIGKILL)
     held = [row for row in busy if worker_of(row, workers) == name]
     kinds = ", ".join(row.kind.replace("_", " ") for row in held)
-    view.print_message(
-        f"Killed {name} (SIGKILL) while it ran: {kinds}. The other worker retries when the leases expire."
-    )
+    view.print_message(f"Killed {name} (SIGKILL) while it ran: {kinds}. The other worker retries those jobs.")
     return {row.id for row in held}
 
 

@@ -25,7 +25,6 @@ PREVIEW: Final = "preview"
 CONVERSION: Final = "conversion"
 PREVIEW_PRIORITY: Final = 100
 HEIGHTS: Final = (240, 360, 480)
-LEASE_S: Final = 6.0
 SLOTS: Final = 1
 """The number of slots on each exec server."""
 # The input arrives on a pipe, and not every format can be read from one, so the command saves it to a file first.
@@ -108,7 +107,7 @@ def make_app(settings: Settings) -> App:
         return {"size_bytes": size_bytes, "ran_s": None if run.receipt is None else round(run.receipt.duration_s, 3)}
 
     for kind, services in ((PREVIEW, ("thumbnail", "waveform", "photo")), (CONVERSION, ("film", "sound", "photo"))):
-        app.job(kind, exec=services, lease_s=LEASE_S, heartbeat_s=1.0, max_tries=5, retry=Fixed(0.5))(make)
+        app.job(kind, exec=services, heartbeat_s=1.0, max_tries=5, retry=Fixed(0.5))(make)
     return app
 
 

@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from rota.demo.slots.handlers import make_app
+from rota.demo.workers import work
 from rota.io.logs import log
 from rota.settings import Settings
 from rota.slots.server.config import read_exec_config
@@ -36,10 +37,7 @@ async def worker(dsn: str, addresses: str) -> None:
     settings = Settings(
         dsn=dsn, poll_s=0.5, stop_grace_s=5, log_format="text", exec_addresses=addresses, exec_wait_s=600
     )
-    log.setup(settings)
-    job_worker = make_app(settings).worker(ends_process=True)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, job_worker.stop)
-    await job_worker.run()
+    await work(make_app(settings))
 
 
 if __name__ == "__main__":
