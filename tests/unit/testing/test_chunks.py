@@ -187,12 +187,13 @@ def test_a_middleware_sees_the_fields_of_each_job(app, field, users, catches):
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-@pytest.mark.parametrize("read", ["field", "metadata", "current"])
+@pytest.mark.parametrize("read", ["field", "payload", "metadata", "current"])
 @pytest.mark.parametrize(("rejected", "calls"), [("", ["abc"]), ("b", ["abc"]), ("a", ["abc", "ab", "c", "a", "b"])])
 def test_a_read_after_yield_sees_each_job_and_neither_repeats_nor_loses_writes(app, read, is_async, rejected, calls):
     called, pending, committed, seen = [], [], [], []
     user_of = {
         "field": lambda ctx: ctx.job.payload[-3],
+        "payload": lambda ctx: ctx.id and ctx.payload[0]["item"],
         "metadata": lambda ctx: ctx.metadata["user"],
         "current": lambda _: rota.current().job.payload[-3],
     }[read]
@@ -232,11 +233,11 @@ def test_a_middleware_suppresses_an_exception_only_for_the_job_that_causes_it(ap
             raise ValueError("bad user")
 
     @app.middleware
-    def fall_back(_ctx):
+    def fall_back(ctx):
         try:
             yield
         except ValueError:
-            return ["fallback"]
+            return ["fallback"] * len(ctx.payload)
 
     @app.middleware
     def inner(ctx):
@@ -275,8 +276,10 @@ def test_a_guard_cannot_refuse_a_job_whose_call_has_returned(app, refusal):
         ctx.log.info("sent", job=str(ctx.id))
 
     @app.chunk_task
-    def send(users: list[str]) -> list[str | rota.Fail]:
+    def send(users: list[str]) -> list[str | rota.Fail] | None:
         calls.append(users)
+        if "d" in users:
+            return None
         return [rota.Fail("unknown") if user == "c" else user.upper() for user in users]
 
     with in_memory(app) as queue:
@@ -284,7 +287,12 @@ def test_a_guard_cannot_refuse_a_job_whose_call_has_returned(app, refusal):
         assert states(queue.sync.drain()) == ["done", "done", "failed"]
         assert app.sync.result(jobs[1]) == "B"
         assert app.sync.status(jobs[2]).error == "unknown"
-    assert calls == [["a", "b", "c"]]
+        assert calls.pop() == ["a", "b", "c"]
+
+        for user in "de":
+            send.enqueue(user)
+        assert states(queue.sync.drain()) == ["done", "done"]
+        assert calls == [["d", "e"]]
 
 
 def test_a_middleware_that_reads_only_shared_fields_keeps_the_chunk_whole(app):
