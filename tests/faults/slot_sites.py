@@ -20,7 +20,7 @@ import rota
 app = rota.App()
 
 
-@app.job(exec=["hold"], lease_s=4, heartbeat_s=1, max_tries=20, retry=rota.Fixed(0.1))
+@app.job(exec=["hold"], heartbeat_s=1, max_tries=20, retry=rota.Fixed(0.1))
 async def hold(ctx: rota.Context) -> str:
     return (await ctx.run("hold")).output.decode()
 """
