@@ -45,7 +45,7 @@ def test_all_jobs_succeed_although_an_exec_server_is_killed(work: Path) -> None:
     assert (summary["ok"], summary["jobs"], summary["done"], summary["errors"]) == (True, 18, 18, [])
     assert summary["balancer"] == next((name for name in ("nginx", "haproxy") if find(name)), None)  # type: ignore[arg-type]
     assert summary["killed"]["server"] in summary["commands"]
-    assert summary["tried_again"] >= 1
+    assert summary["tried_again"] == 0, "the loss of a server uses no try"
     assert set(summary["grants"]["kind"]) == {"preview", "conversion"}
     made = sorted(path.name for path in Path(summary["results"]).iterdir())
     assert len(made) == 14 and "01 preview.jpg" in made and "02 1 240.aac" in made

@@ -1,7 +1,7 @@
 """The slots demo: two workers use three exec servers behind a real load balancer, and one exec server is killed.
 
-Conversions fill the slots from the start. Previews arrive in bursts and are served first. The job whose command ran on
-the killed server is retried, and calls that were waiting there keep waiting at the other servers.
+Conversions fill the slots from the start. Previews arrive in bursts and are served first. The killed server's command
+runs again on another server, and calls that were waiting there keep waiting at the others.
 """
 
 import asyncio
@@ -233,7 +233,7 @@ class _Scenario:
                 self._fleet.dead.add(name)
                 self._killed = Killed(name, job_of(call), plan.label)
                 self._view.print_message(
-                    f"Killed {name} (SIGKILL) while it ran {plan.label}. That job is retried on another exec "
+                    f"Killed {name} (SIGKILL) while it ran {plan.label}. That command runs again on another exec "
                     "server, and waiting calls keep waiting at the others."
                 )
                 return
