@@ -262,6 +262,31 @@ def test_a_middleware_suppresses_an_exception_only_for_the_job_that_causes_it(ap
         assert [app.sync.result(job) for job in jobs] == ["A", None, "B", "fallback"]
 
 
+@pytest.mark.parametrize("returned_by", ["task", "middleware"])
+def test_a_middleware_replaces_a_returned_outcome_only_for_the_job_that_causes_it(app, returned_by):
+    @app.middleware
+    def fall_back(ctx):
+        if isinstance((yield), rota.Fail):
+            return ["fallback"] * len(ctx.payload)
+
+    @app.middleware
+    def check(_ctx):
+        result = yield
+        if returned_by == "middleware" and "B" in result:
+            return rota.Fail("bad result")
+
+    @app.chunk_task(max_tries=1)
+    def send(users: list[str]) -> list[str] | rota.Fail:
+        if returned_by == "task" and "b" in users:
+            return rota.Fail("bad user")
+        return [user.upper() for user in users]
+
+    with in_memory(app) as queue:
+        jobs = [send.enqueue(user) for user in "abc"]
+        queue.sync.drain()
+        assert [app.sync.result(job) for job in jobs] == ["A", "fallback", "C"]
+
+
 @pytest.mark.parametrize("refusal", [rota.Fail("no quota"), rota.Snooze(1), ValueError("no quota"), None])
 def test_a_guard_cannot_refuse_a_job_whose_call_has_returned(app, refusal):
     calls = []

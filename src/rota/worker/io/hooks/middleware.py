@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from rota.errors import NotNow
 from rota.io.logs.log import get_logger
-from rota.queue.outcomes import Fail, Retry
+from rota.queue.outcomes import Fail, HandlerOutcome, Retry
 from rota.worker.handlers.handler import AROUND, Handler
 from rota.worker.io.execution.ctx.context import Context
 from rota.worker.io.hooks.calls import BlockingCall, HookCall, RunOnLoop, run_without_loop, set_changed
@@ -95,7 +95,7 @@ async def _call(
         step = await call.finish(value, error)
         if step.error is not None:
             value, error = None, step.error
-        elif error is None or _can_suppress(error, context):
+        elif (error is not None or step.value is not None) and _can_replace(value, error, context):
             value, error = value if step.value is None else step.value, None
     if error is None and not isinstance(value, (Fail, Retry)):
         return value
@@ -108,12 +108,14 @@ async def _call(
     raise error
 
 
-def _can_suppress(error: BaseException, context: Context) -> bool:
-    """Returns whether a middleware that catches this error makes the job succeed.
+def _can_replace(value: Any, error: BaseException | None, context: Context) -> bool:
+    """Returns whether a middleware may replace this result, or suppress this error.
 
     Anything but an `Exception` stops the job, as a cancellation does. A failed call with several jobs must be split,
     or the healthy ones would succeed without their work.
     """
+    if error is None:
+        return not (isinstance(value, HandlerOutcome) and context._has_several_jobs())
     return isinstance(error, Exception) and not context._has_several_jobs()
 
 
